@@ -144,6 +144,15 @@ func compareWithNode(out io.Writer, t checkTarget, cfg *config.Config, allowLoss
 			fmt.Fprintln(out, "warning:", h)
 		}
 	}
+	if t.monitor != "" {
+		for _, h := range node.UpgradeHarms(t.monitor, cfg) { // no reload is the way past these
+			if h.NeedsConsent() && !allowLoss {
+				failures = append(failures, errors.New(h.String()))
+			} else {
+				fmt.Fprintln(out, "warning:", h)
+			}
+		}
+	}
 	if len(refused) > 0 {
 		failures = append(failures, refused)
 	}

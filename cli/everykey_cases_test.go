@@ -72,7 +72,7 @@ var keyCases = []keyCase{
 	{base: certifiedBroker, edit: "mqtt.no_tls = true", shows: servesPlainMQTT},
 	{base: certifiedBroker, edit: "mqtt.plain_listen = '$address_new'", shows: admitsAPlainDevice},
 	{base: loneNode, edit: "mqtt.include = '$mosquitto_new'; mqtt.account = 'A'; mqtt.open_nats = true; " +
-		"mqtt.strict_certificates = true; mqtt.strict_patterns = true", shows: admitsAPlainDevice},
+		"mqtt.strict_patterns = true", shows: admitsAPlainDevice},
 	{base: certifiedBroker, edit: "mqtt.hosts = ['10.0.0.10']", provenBy: "TestInitGivesEveryMemberAnMQTTPortAndACertificateForItsHosts"},
 	{base: nodeWithAQueue, edit: "mqtt.max_queued_messages = 2", loss: dropsQueued, provenBy: "TestAReloadChangesTheLimitOfTheMQTTQueues"},
 	{base: nodeWithAQueue, edit: "mqtt.max_queued_mb = 1", loss: dropsQueued, provenBy: "TestAReloadChangesTheLimitOfTheMQTTQueues"},

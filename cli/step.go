@@ -123,9 +123,10 @@ func unplannedHarms(file string) ([]forecast.Harm, error) {
 	if err != nil {
 		return nil, err
 	}
+	ofUpgrade := node.UpgradeHarms(monitor, cfg)
 	refused, others, err := node.Compare(monitor, cfg)
 	if err != nil { // a node that hangs or starts must not stop its own repair
-		return []forecast.Harm{forecast.NewHarm(forecast.Notice, "%s: the files were not compared with the running node: %v", cfg.Name, err)}, nil
+		return append(ofUpgrade, forecast.NewHarm(forecast.Notice, "%s: the files were not compared with the running node: %v", cfg.Name, err)), nil
 	}
-	return slices.DeleteFunc(append(others, refused...), func(h forecast.Harm) bool { return h.IsPlanned }), nil
+	return slices.DeleteFunc(slices.Concat(others, refused, ofUpgrade), func(h forecast.Harm) bool { return h.IsPlanned }), nil
 }

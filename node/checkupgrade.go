@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 
+	"holdfast/internal/forecast"
 	"holdfast/node/config"
+	"holdfast/node/embedding/natsembed"
 	"holdfast/node/status/events"
 	"holdfast/node/status/monitorclient"
 	"holdfast/wal"
@@ -19,6 +21,29 @@ func checkRunningRelease(cfg *config.Config, monitor string) {
 	} else if err != nil {
 		cfg.Complain("", "%v", err)
 	}
+}
+
+// UpgradeHarms returns who would be locked out if this release took the place of the node at a monitor's HOST:PORT.
+// That node cannot judge this itself. The result is empty if it runs this release already.
+func UpgradeHarms(monitor string, cfg *config.Config) (harms []forecast.Harm) {
+	if cfg.Mosquitto() == nil || cfg.SetsRetired("mqtt.strict_certificates") || !monitorclient.RunsOlderRelease(monitor) {
+		return nil
+	}
+	const lockout = "%s: this release refuses the certificates that Mosquitto refuses, so the upgrade may lock devices out: %s"
+	for _, text := range natsembed.MissingRoots(cfg) {
+		harms = append(harms, forecast.NewHarm(forecast.CutsOffClients, lockout, cfg.Name, text))
+	}
+	seen, err := monitorclient.WeakCertificates(monitor)
+	if err != nil {
+		harms = append(harms, forecast.NewHarm(forecast.Notice, lockout, cfg.Name, "the node's events cannot be read: "+err.Error()))
+	}
+	if seen != "" {
+		const remedy = "renew their certificates, complete cafile, or admit short keys with `ciphers DEFAULT:@SECLEVEL=1`; then pass --allow-loss"
+		harm := forecast.NewHarm(forecast.CutsOffClients, lockout, cfg.Name, remedy)
+		harm.Amount = fmt.Sprintf(" (the running node says: %q)", seen)
+		harms = append(harms, harm)
+	}
+	return harms
 }
 
 // raiseWarnings names the hazards of a start on a store of an old level.

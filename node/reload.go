@@ -44,7 +44,7 @@ func (n *Node) newReloader() *reload.Reloader {
 
 var serverKeys = []string{
 	"nats.include", "nats.tls.cert", "nats.tls.key", "user", "site", "site_port", "hub",
-	"mqtt.hosts", "mqtt.include", "mqtt.account", "mqtt.open_nats", "mqtt.strict_certificates", "mqtt.strict_patterns",
+	"mqtt.hosts", "mqtt.include", "mqtt.account", "mqtt.open_nats", "mqtt.strict_patterns",
 }
 
 // checkReload refuses a configuration with which the next start would fail.

@@ -89,8 +89,8 @@ var FindingKinds = []FindingKind{
 	{"mqtt_slow_subscriber", "a slow MQTT subscriber misses messages with QoS 0"},
 	{"mqtt_shared_client_id", "MQTT devices with one client ID keep displacing each other"},
 	{"mqtt_failed_logins", "an MQTT device keeps failing at its handshake or its login"},
-	{"mqtt_weak_certificates", "an MQTT device is connected with a certificate that Mosquitto refuses"},
-	{"refused_device", "a refused message holds an MQTT client up"}, // only from sites of 1.1 or earlier
+	{"mqtt_weak_certificates", "an MQTT device is connected with a certificate that Mosquitto refuses"}, // only from release 1.1
+	{"refused_device", "a refused message holds an MQTT client up"},                                     // only from sites of 1.1 or earlier
 	{"wrong_wildcard", "a stream stays empty, because its subject has a wildcard of MQTT"},
 	{"will_lose_messages", "a consumer will lose unread messages"},
 	{"mqtt_stranded_messages", "an absent MQTT client holds messages of a shared subscription"},

@@ -51,7 +51,6 @@ var remedyTests = map[string][2]string{
 	"mqtt_slow_subscriber":   {"cli/slowsubscriber_test.go", `"mqtt_slow_subscriber"`},
 	"mqtt_shared_client_id":  {"cli/causes_test.go", `"mqtt_shared_client_id"`},
 	"mqtt_failed_logins":     {"test/mosquitto/files_test.go", `"mqtt_failed_logins"`},
-	"mqtt_weak_certificates": {"test/mosquitto/certificates_test.go", `"mqtt_weak_certificates"`},
 	"mqtt_stranded_messages": {"cli/sessions_absent_test.go", `"mqtt_stranded_messages"`},
 	"mqtt_queue_filling":     {devices, `"mqtt_queue_filling"`},
 	"disk_filling":           {"node/filling_test.go", "findings.DiskFilling"},
@@ -69,7 +68,7 @@ const (
 )
 
 // retiredFindings come only from members and sites that run an earlier release.
-var retiredFindings = []string{"refused_device", "mqtt_ignored_messages"}
+var retiredFindings = []string{"mqtt_weak_certificates", "refused_device", "mqtt_ignored_messages"}
 
 func TestEveryKindOfFindingHasATestOfItsRemedy(t *testing.T) {
 	for _, kind := range FindingKinds {

@@ -64,7 +64,7 @@ func (d *decoder) table(path string, tree map[string]any, target reflect.Value, 
 		switch {
 		case slices.Contains(others, key):
 		case retiredKeys[full] != "":
-			d.source.noteRetired(full)
+			d.source.noteRetired(full, tree[written])
 		case i < 0 || key == "":
 			d.complain(full, "unknown key %q%s%s", written, within(path), d.hint(path, key, keys, others))
 		case d.given[full] && target.Field(i).Kind() != reflect.Struct:

@@ -28,8 +28,6 @@ type MQTT struct {
 	Account string `toml:"account"`
 	// OpenNATS lets a node without NATS users admit every NATS client, although Include restricts access.
 	OpenNATS bool `toml:"open_nats"`
-	// StrictCertificates makes the listeners of Include refuse the certificates of devices that Mosquitto refuses.
-	StrictCertificates bool `toml:"strict_certificates"`
 	// StrictPatterns lets no pattern in an ACL of Include grant a topic through a client ID or user name with a slash.
 	StrictPatterns bool `toml:"strict_patterns"`
 	// Hosts are further names or IP addresses under which devices reach the node. Its certificate must cover them.
@@ -65,8 +63,8 @@ func (c *Config) checkMQTT() {
 	if c.MQTT.Include == "" && (c.MQTT.Account != "" || c.MQTT.OpenNATS) {
 		c.source.note("mqtt", "mqtt.account and mqtt.open_nats have no effect without mqtt.include")
 	}
-	if c.MQTT.Include == "" && (c.MQTT.StrictCertificates || c.MQTT.StrictPatterns) {
-		c.source.note("mqtt", "mqtt.strict_certificates and mqtt.strict_patterns have no effect without mqtt.include")
+	if c.MQTT.Include == "" && c.MQTT.StrictPatterns {
+		c.source.note("mqtt", "mqtt.strict_patterns has no effect without mqtt.include")
 	}
 	c.checkMQTTPort("mqtt.listen", c.MQTT.Listen)
 	c.checkMQTTPort("mqtt.plain_listen", c.MQTT.PlainListen)

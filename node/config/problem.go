@@ -51,6 +51,7 @@ type source struct {
 	listed     []string        // see Config.NamedDirectories
 	unread     Errors          // the includes that this account may not read
 	unchecked  []string        // the keys of leaveUnchecked
+	retiredOn  []string        // see Config.SetsRetired
 	overrides  Overrides
 	runsAs     string // the name of the node that reads its file again; empty at a start
 	lines      keyLines

@@ -23,6 +23,7 @@ const (
 var intendedBreaks = []intendedBreak{
 	{apiFile, `node\.CheckWithoutStore `, "`node.CheckWithoutStore` is gone, because no setting waits for a finalization any more; drop it from `config.Load`."},
 	{apiFile, `findings\.Loss\.(Inherited|ReadOn) `, "The losses in `node.Status` lack the fields `Inherited` and `ReadOn`, which were always false; drop them."},
+	{apiFile, `config\.MQTT\.StrictCertificates `, "A Go program must drop `config.MQTT.StrictCertificates`."},
 	{apiFile, `config\.MQTT\.CopyPerIdentifier `, "A Go program must drop `config.MQTT.CopyPerIdentifier`."},
 }
 

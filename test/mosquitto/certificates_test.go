@@ -10,12 +10,10 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -23,7 +21,6 @@ import (
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
 	"holdfast/test/tier"
-	"holdfast/test/wait"
 )
 
 // draft is a certificate before and after it is signed.
@@ -65,6 +62,7 @@ type chain struct {
 	issuer                     *draft // of the device
 	trusted, sent              []*draft
 	traits                     []string
+	ciphers                    string // of the listener
 }
 
 func newChain(t *testing.T, chosen ...trait) *chain {
@@ -101,7 +99,7 @@ type trait struct {
 	apply func(*chain)
 }
 
-// flaws get in unless strict_certificates is set.
+// flaws are the traits that Go accepts, and Mosquitto refuses.
 var flaws = []trait{
 	{"a key usage without signing", func(c *chain) { c.device.KeyUsage = x509.KeyUsageKeyEncipherment }},
 	{"nsCertType=server", func(c *chain) { c.device.setNetscapeType(0x40) }},
@@ -114,8 +112,13 @@ var flaws = []trait{
 
 var rootWithOnlyAKeyUsage = trait{"a root with only a key usage", func(c *chain) { c.root.dropConstraints(); c.root.KeyUsage = x509.KeyUsageCertSign }}
 
+var shortKeyAtLevel1 = trait{"a short key at level 1", func(c *chain) { c.device.hasShortKey, c.ciphers = true, "DEFAULT@SECLEVEL=1" }}
+
 var traits = slices.Concat(flaws, []trait{
 	rootWithOnlyAKeyUsage,
+	shortKeyAtLevel1,
+	{"a short root at level 0", func(c *chain) { c.root.hasShortKey, c.ciphers = true, "DEFAULT:@SECLEVEL=0" }},
+	{"a short key at level 2", func(c *chain) { c.device.hasShortKey, c.ciphers = true, "DEFAULT:@SECLEVEL=1:@SECLEVEL=2" }},
 	{"a root with only nsCertType", func(c *chain) { c.root.dropConstraints(); c.root.setNetscapeType(0x04) }},
 	{"a root without constraints", func(c *chain) { c.root.dropConstraints() }},
 	{"a root that is no authority", func(c *chain) { c.root.IsCA = false }},
@@ -156,6 +159,9 @@ func newTLSDevice(t *testing.T, n *inprocess.Node, chosen ...trait) *tlsDevice {
 	d := &tlsDevice{settings: "require_certificate true\nuse_identity_as_username true\n"}
 	c := newChain(t, chosen...)
 	d.traits, d.certificate = c.traits, c.presented()
+	if c.ciphers != "" {
+		d.settings += "ciphers " + c.ciphers + "\n"
+	}
 	broker := newDraft("broker", false)
 	broker.sign(t, broker)
 
@@ -195,9 +201,9 @@ func listenersFor(t *testing.T, devices []*tlsDevice) (settings string, addresse
 	return settings, addresses
 }
 
-func TestStrictCertificatesAdmitTheSameDevicesAsMosquitto(t *testing.T) {
+func TestCertificatesAdmitTheSameDevicesAsMosquitto(t *testing.T) {
 	tier.Long(t)
-	n := inprocess.New(t, servers.Cluster{Tables: includeTable + "strict_certificates = true\n"})
+	n := inprocess.New(t, servers.Cluster{Tables: includeTable})
 	var devices []*tlsDevice
 	for _, trait := range traits {
 		devices = append(devices, newTLSDevice(t, n, trait))
@@ -225,38 +231,21 @@ func TestStrictCertificatesAdmitTheSameDevicesAsMosquitto(t *testing.T) {
 	}
 }
 
-func TestFlawedCertificatesAreReportedUntilAKeyRefusesThem(t *testing.T) {
-	tier.Long(t)
+func TestFlawedCertificatesAreRefusedWhateverTheRetiredKeySays(t *testing.T) {
 	t.Parallel()
-	n := inprocess.New(t, servers.Cluster{Tables: includeTable})
-	devices := []*tlsDevice{newTLSDevice(t, n, rootWithOnlyAKeyUsage)}
-	for _, flaw := range flaws {
-		devices = append(devices, newTLSDevice(t, n, flaw))
+	n := inprocess.New(t, servers.Cluster{Tables: includeTable + "strict_certificates = false\n"})
+	good := []trait{rootWithOnlyAKeyUsage, shortKeyAtLevel1}
+	var devices []*tlsDevice
+	for _, trait := range slices.Concat(good, flaws) {
+		devices = append(devices, newTLSDevice(t, n, trait))
 	}
 	settings, addresses := listenersFor(t, devices)
 	n.Write("mosquitto.conf", settings)
 	n.Start()
 	n.AwaitServing()
 	for i, d := range devices {
-		if !d.getsIn(t, addresses[i]) {
-			t.Errorf("%q is locked out", d.traits)
+		if got := d.getsIn(t, addresses[i]); got != (i < len(good)) {
+			t.Errorf("%q gets in: %t", d.traits, got)
 		}
 	}
-	if count := n.Log.Count("has logged in with a certificate"); count != len(flaws) {
-		t.Errorf("the log reports %d logins, want %d", count, len(flaws))
-	}
-	hasFinding := func() bool {
-		return strings.Contains(fmt.Sprintf("%#v", n.Status().Findings), "mqtt_weak_certificates")
-	}
-	wait.Until(t, servers.Timeout, "the finding", hasFinding)
-
-	n.Description.Tables += "strict_certificates = true\n"
-	n.Configure()
-	must(t, n.Reload())
-	for i, d := range devices {
-		if got := d.getsIn(t, addresses[i]); got != (i == 0) {
-			t.Errorf("with the key, %q gets in: %t", d.traits, got)
-		}
-	}
-	wait.Until(t, servers.Timeout, "the end of the finding", func() bool { return !hasFinding() })
 }

@@ -25,6 +25,8 @@ type Rules struct {
 	Limits    conf.Limits
 	// Warnings are about lines that admit nobody, or that put messages or logins at risk.
 	Warnings []conf.Problem
+	// MissingRoots are the warnings about a cafile or capath without a root.
+	MissingRoots []conf.Problem
 	// Differences are the other settings under which a device can notice that this is not Mosquitto.
 	Differences []conf.Problem
 	// Digest covers the passwords, the ACLs, and whom each listener admits without a password.
@@ -35,8 +37,6 @@ type Rules struct {
 
 // Options are the node's own settings for the files.
 type Options struct {
-	// StrictCertificates refuses the certificates of devices that Mosquitto refuses.
-	StrictCertificates bool
 	// StrictPatterns lets no pattern grant a topic through a name with a slash.
 	StrictPatterns bool
 	// IsReserved reports whether no device can reach a NATS pattern. It may be nil.

@@ -164,6 +164,7 @@ func FuzzAPasswordFileAdmitsNobodyWithoutAHash(f *testing.F) {
 func TestAListOfCiphersIsAppliedOrRefused(t *testing.T) {
 	for list, want := range map[string]int{
 		"HIGH:!aNULL:!MD5": len(suites), "DEFAULT:!AES128-SHA": len(suites) - 1, "AES128-SHA:DHE-RSA-AES128-SHA": 1,
+		"DEFAULT@SECLEVEL=1": len(suites), "AES128-SHA:@SECLEVEL=0": 1, "DEFAULT:@SECLEVEL=3": 0,
 		"HIGH:!SHA1": 0, "HIGH:-AES128-SHA": 0, "DHE-RSA-AES128-SHA": 0,
 	} {
 		var ld loader

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"holdfast/internal/mosquitto/conf"
+	"holdfast/internal/mosquitto/openssl"
 )
 
 // describe sets Rules.Digest and Rules.Shared. A device must get the same treatment after a failover. But each member may have its own
@@ -32,7 +33,6 @@ func (ld *loader) describe(c *conf.Config) {
 		"max_inflight_messages":         fmt.Sprint(limits.InFlight),
 		"max_keepalive":                 fmt.Sprint(limits.KeepAliveSeconds),
 		"clientid_prefixes":             digestOfSet([]string{limits.ClientIDPrefix}),
-		"strict_certificates":           fmt.Sprint(ld.options.StrictCertificates),
 		"strict_patterns":               fmt.Sprint(ld.options.StrictPatterns),
 		"queue_qos0_messages":           fmt.Sprint(c.QueuesQoS0),
 		"retain_available":              fmt.Sprint(!limits.RefusesRetained),
@@ -45,6 +45,9 @@ func (l *Listener) terms() string {
 	if t := l.TLSConfig; t != nil {
 		text += fmt.Sprintln(t.MinVersion, slices.Sorted(slices.Values(t.CipherSuites)),
 			l.TLS.RequiresCertificate, l.TLS.IdentityIsUser, l.TLS.SubjectIsUser)
+	}
+	if l.trust != nil && l.trust.securityLevel != openssl.DefaultSecurityLevel { // otherwise the text is that of release 1.1
+		text += fmt.Sprintln(l.trust.securityLevel)
 	}
 	return text
 }

@@ -48,15 +48,12 @@ type Claim struct {
 type Identity struct {
 	User string          // "" for an anonymous device
 	Hash *passwords.Hash // nil if the login needs no password
-	// CertificateFlaw is why Mosquitto would refuse the device's certificate, or "".
-	CertificateFlaw string
 }
 
 // Identify checks all but the password, which the caller must verify against the Hash.
 func (l *Listener) Identify(claim Claim) (who Identity, err error) {
 	if l.trust != nil {
-		who.CertificateFlaw, err = l.trust.verify(claim.Certificates)
-		if err != nil {
+		if err := l.trust.verify(claim.Certificates); err != nil {
 			return Identity{}, err
 		}
 	}

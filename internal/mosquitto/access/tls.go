@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"holdfast/internal/mosquitto/conf"
+	"holdfast/internal/mosquitto/openssl"
 )
 
 var versions = map[string]uint16{
@@ -39,8 +40,7 @@ func (ld *loader) loadTLS(l *Listener) {
 		l.TLSConfig.ClientAuth = tls.RequireAnyClientCert
 		// Unlike the other hooks, this one also runs for a resumed session.
 		l.TLSConfig.VerifyConnection = func(state tls.ConnectionState) error {
-			_, err := l.trust.verify(state.PeerCertificates)
-			return err
+			return l.trust.verify(state.PeerCertificates)
 		}
 	}
 }
@@ -122,8 +122,22 @@ var wideCipherWords = []string{"DEFAULT", "HIGH", "ALL"}
 var idleCipherWords = strings.Fields(`!aNULL !eNULL !NULL !ADH !LOW !MEDIUM !EXP !EXPORT !SSLv2 !MD5 !RC4 !DES !3DES !DSS !PSK !SRP
 	!CAMELLIA @STRENGTH`)
 
+// securityLevels are those that Holdfast can apply. A higher one also excludes suites.
+var securityLevels = []string{"@SECLEVEL=0", "@SECLEVEL=1", "@SECLEVEL=2"}
+
+// cipherWords needs no separator before a command, as in DEFAULT@SECLEVEL=1.
 func cipherWords(line conf.Line) []string {
-	return strings.FieldsFunc(line.Value, func(r rune) bool { return strings.ContainsRune(":, ", r) })
+	return strings.FieldsFunc(strings.ReplaceAll(line.Value, "@", ":@"), func(r rune) bool { return strings.ContainsRune(":, ", r) })
+}
+
+// securityLevel returns the last one in a list of ciphers.
+func securityLevel(line conf.Line) int {
+	for _, word := range slices.Backward(cipherWords(line)) {
+		if level := slices.Index(securityLevels, word); level >= 0 {
+			return level
+		}
+	}
+	return openssl.DefaultSecurityLevel
 }
 
 func (ld *loader) noteMissingCiphers(t *conf.TLS) {
@@ -155,7 +169,7 @@ func (ld *loader) cipherSuites(line conf.Line) (chosen []uint16) {
 		switch {
 		case slices.Contains(wideCipherWords, word):
 			hasAll = true
-		case strings.Index(word, "-") > 0, strings.HasPrefix(word, "TLS_"), slices.Contains(idleCipherWords, word):
+		case strings.Index(word, "-") > 0, strings.HasPrefix(word, "TLS_"), slices.Contains(idleCipherWords, word), slices.Contains(securityLevels, word):
 		default:
 			ld.refuse(line.Problemf("ciphers: Holdfast cannot read %q; list the names that `openssl ciphers` prints for this value", word))
 			return nil

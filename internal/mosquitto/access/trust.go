@@ -20,9 +20,9 @@ import (
 
 // trust verifies the certificates of devices.
 type trust struct {
-	authorities *openssl.Trust
-	isStrict    bool           // Options.StrictCertificates
-	lists       []*revocations // empty without crlfile
+	authorities   *openssl.Trust
+	securityLevel int
+	lists         []*revocations // empty without crlfile
 }
 
 type revocations struct {
@@ -32,7 +32,7 @@ type revocations struct {
 }
 
 func (ld *loader) loadTrust(settings *conf.TLS, authorities []*x509.Certificate) *trust {
-	t := &trust{authorities: openssl.NewTrust(x509.NewCertPool()), isStrict: ld.options.StrictCertificates}
+	t := &trust{authorities: openssl.NewTrust(x509.NewCertPool()), securityLevel: securityLevel(settings.Ciphers)}
 	for _, authority := range authorities {
 		t.authorities.Add(authority)
 	}
@@ -66,7 +66,9 @@ func (ld *loader) noteAuthorities(settings *conf.TLS, authorities []*x509.Certif
 	}
 	switch {
 	case !slices.ContainsFunc(authorities, openssl.IsSelfSigned):
-		ld.warn(line.Problemf("%s has no root certificate that Holdfast can read, so strict_certificates admits nobody; add the root", line.Key))
+		problem := line.Problemf("%s has no root certificate that Holdfast can read, so no device gets in; add the root", line.Key)
+		ld.warn(problem)
+		ld.rules.MissingRoots = withProblem(ld.rules.MissingRoots, problem)
 	case !slices.ContainsFunc(authorities, openssl.CanIssue):
 		ld.warn(line.Problemf("%s has no authority, so only its own certificates get in; an authority needs basicConstraints=CA:TRUE", line.Key))
 	}
@@ -78,10 +80,6 @@ func (ld *loader) noteAuthorities(settings *conf.TLS, authorities []*x509.Certif
 	oldHashes := []x509.SignatureAlgorithm{x509.MD5WithRSA, x509.SHA1WithRSA, x509.ECDSAWithSHA1}
 	if slices.ContainsFunc(authorities, func(c *x509.Certificate) bool { return slices.Contains(oldHashes, c.SignatureAlgorithm) }) {
 		ld.differ(line.Problemf("an authority is signed with SHA-1 or MD5; a device whose own certificate is signed so needs a new one"))
-	}
-	if !ld.options.StrictCertificates {
-		ld.differ(line.Problemf("some certificates get in that Mosquitto refuses, such as RSA with 1024 bits; the log and the status " +
-			"name their devices; to refuse them, set strict_certificates = true in [mqtt]"))
 	}
 }
 
@@ -115,19 +113,18 @@ func (l *Listener) RevocationsEnd() (first time.Time) {
 	return first
 }
 
-// verify also returns why Mosquitto would refuse a certificate that gets in, or "".
-func (t *trust) verify(sent []*x509.Certificate) (flaw string, err error) {
+func (t *trust) verify(sent []*x509.Certificate) error {
 	if len(sent) == 0 {
-		return "", errors.New("the device has sent no certificate")
+		return errors.New("the device has sent no certificate")
 	}
-	chain, flaw, err := t.authorities.Verify(sent, openssl.Client)
+	chain, flaw, err := t.authorities.Verify(sent, openssl.Client.AtSecurityLevel(t.securityLevel))
 	if err != nil {
-		return "", err
+		return err
 	}
-	if flaw != "" && t.isStrict {
-		return "", errors.New("strict_certificates refuses the device's certificate: " + flaw)
+	if flaw != "" {
+		return errors.New("the device's certificate is refused, as by Mosquitto: " + flaw)
 	}
-	return flaw, t.checkRevocation(chain)
+	return t.checkRevocation(chain)
 }
 
 func (t *trust) checkRevocation(chain []*x509.Certificate) error {

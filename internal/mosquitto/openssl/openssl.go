@@ -11,7 +11,11 @@ import (
 	"slices"
 )
 
-const leastRSABits = 2048
+// DefaultSecurityLevel is that of OpenSSL unless a list of ciphers has @SECLEVEL.
+const DefaultSecurityLevel = 2
+
+// leastRSABits is by security level.
+var leastRSABits = [DefaultSecurityLevel + 1]int{0, 1024, 2048}
 
 // The bits of the extension nsCertType.
 const (
@@ -26,12 +30,19 @@ type Role struct {
 	netscapeBit int
 	usage       x509.ExtKeyUsage
 	keyUsages   x509.KeyUsage // one of them is enough
+	level       int           // of security
+}
+
+// AtSecurityLevel takes a level from 0 to the default. A lower one admits shorter keys.
+func (r Role) AtSecurityLevel(level int) Role {
+	r.level = level
+	return r
 }
 
 // The roles.
 var (
-	Client = Role{"client", netscapeClient, x509.ExtKeyUsageClientAuth, x509.KeyUsageDigitalSignature | x509.KeyUsageKeyAgreement}
-	Server = Role{"server", netscapeServer, x509.ExtKeyUsageServerAuth, Client.keyUsages | x509.KeyUsageKeyEncipherment}
+	Client = Role{"client", netscapeClient, x509.ExtKeyUsageClientAuth, x509.KeyUsageDigitalSignature | x509.KeyUsageKeyAgreement, DefaultSecurityLevel}
+	Server = Role{"server", netscapeServer, x509.ExtKeyUsageServerAuth, Client.keyUsages | x509.KeyUsageKeyEncipherment, DefaultSecurityLevel}
 )
 
 // Trust has the certificates of a cafile and a capath. After the last Add, any goroutine may use it.
@@ -158,7 +169,7 @@ func (r Role) flawOfChain(chain []*x509.Certificate) string {
 		if len(c.ExtKeyUsage) > 0 && !slices.Contains(c.ExtKeyUsage, r.usage) {
 			return "an extended key usage in its chain lacks " + r.name + "Auth"
 		}
-		if key, isRSA := c.PublicKey.(*rsa.PublicKey); isRSA && key.N.BitLen() < leastRSABits {
+		if key, isRSA := c.PublicKey.(*rsa.PublicKey); isRSA && key.N.BitLen() < leastRSABits[r.level] {
 			return fmt.Sprintf("an RSA key in its chain has only %d bits", key.N.BitLen())
 		}
 	}

@@ -79,9 +79,6 @@ func (s *Server) RefusedLogins(account string) []mqttport.RefusedLogin {
 	return s.links.devices.RefusedLogins(account)
 }
 
-// FlawedCertificates describes the connected MQTT devices whose certificates Mosquitto would refuse.
-func (s *Server) FlawedCertificates() []string { return s.links.devices.FlawedCertificates() }
-
 // ClosedListeners returns a problem for each MQTT listener that is not open.
 func (s *Server) ClosedListeners() (problems []health.Problem) {
 	if problem := s.links.written.foreignSessions(); problem != nil {

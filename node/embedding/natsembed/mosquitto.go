@@ -42,8 +42,8 @@ func (in *included) addMosquitto(cfg *config.Config, complain complainer) {
 	}
 	internal := configuredInternals(cfg)
 	rules, problems := access.Load(parsed, access.Options{
-		StrictCertificates: cfg.MQTT.StrictCertificates, StrictPatterns: cfg.MQTT.StrictPatterns,
-		IsReserved: func(pattern string) bool { return mqttport.IsReservedPattern(pattern, internal) },
+		StrictPatterns: cfg.MQTT.StrictPatterns,
+		IsReserved:     func(pattern string) bool { return mqttport.IsReservedPattern(pattern, internal) },
 	})
 	for _, problem := range problems {
 		complain(mosquittoKey, "%v", problem)
@@ -76,6 +76,20 @@ func (in *included) accountOfMosquitto(cfg *config.Config, complain complainer) 
 		complain("mqtt.account", "mqtt.account must name the account of the devices of %s: one of %s", cfg.MQTT.Include, strings.Join(names, ", "))
 	}
 	return ""
+}
+
+// MissingRoots describes the listeners of mqtt.include that demand certificates, and have no root for them.
+func MissingRoots(cfg *config.Config) (texts []string) {
+	parsed := cfg.Mosquitto()
+	if parsed == nil {
+		return nil
+	}
+	if rules, _ := access.Load(parsed, access.Options{}); rules != nil { // Check reports the problems
+		for _, problem := range rules.MissingRoots {
+			texts = append(texts, problem.Error())
+		}
+	}
+	return texts
 }
 
 // configuredInternals returns the prefixes of the internal subjects that look like ordinary ones.

@@ -86,10 +86,6 @@ func (l *link) logInByFiles(e *entrance, files *Files, connect *packet.Login) er
 	if err != nil {
 		return err
 	}
-	if who.CertificateFlaw != "" {
-		l.port.log.warnAbout(l.Login().Address, "an MQTT device has logged in with a certificate that Mosquitto and mqtt.strict_certificates refuse",
-			"certificate", shortened(f.claim.Certificates[0].Subject.String()), "error", who.CertificateFlaw)
-	}
 	f.review() // a reload may have passed meanwhile
 	return nil
 }

@@ -1,8 +1,6 @@
 package mqttport
 
 import (
-	"fmt"
-	"slices"
 	"sync"
 
 	"holdfast/internal/mosquitto/access"
@@ -59,19 +57,4 @@ func (p *Port) FileConnections() (all []FileConnection) {
 		}
 	}
 	return all
-}
-
-// FlawedCertificates describes the connected devices whose certificates Mosquitto would refuse. The result is sorted.
-func (p *Port) FlawedCertificates() (devices []string) {
-	for _, l := range p.allLinks() {
-		login, isOfFile := l.record.(*fileLogin)
-		if !isOfFile {
-			continue
-		}
-		if flaw := login.rights.Load().identity.CertificateFlaw; flaw != "" {
-			devices = append(devices, fmt.Sprintf("%s (%s)", login.host, flaw))
-		}
-	}
-	slices.Sort(devices)
-	return slices.Compact(devices)
 }

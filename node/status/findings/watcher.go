@@ -41,9 +41,7 @@ type Sample struct {
 	SlowSubscribers []MQTTClient
 	// LimitedClients have lost messages at this member within DropPeriod, the earliest first.
 	LimitedClients []LimitedClient
-	// FlawedCertificates describes this member's devices whose certificates Mosquitto would refuse.
-	FlawedCertificates []string
-	Displacements      []Displacement // of all members
+	Displacements  []Displacement // of all members
 	// UserIDPorts has the ports of this member with use_username_as_clientid, by account.
 	UserIDPorts map[string][]string
 }
@@ -60,7 +58,6 @@ type Watcher struct {
 	inboxes  condition
 	clients  condition
 	logins   condition
-	flaws    condition // of certificates
 	shared   sharedIDs
 	limited  limitedAccounts
 	slow     slowSubscribers
@@ -122,7 +119,6 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.observeInboxes(s, add)
 	w.observeClients(s, add)
 	w.observeLogins(s, add)
-	w.observeCertificates(s, add)
 	w.shared = w.shared.observe(s, add)
 	w.limited = w.limited.observe(s, w.member, add)
 	w.slow = w.slow.observe(s, w.member, add)

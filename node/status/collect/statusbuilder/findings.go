@@ -97,7 +97,6 @@ func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 		sample.FailingDevices = upkeep.failingDevices
 		sample.UserIDPorts = upkeep.userIDPorts
 		sample.Skips = upkeep.skips
-		sample.FlawedCertificates = upkeep.flawedDevices
 		sample.LargeClients = upkeep.largeClients
 		sample.Congestion = upkeep.congestion
 		sample.HasOverflowed = upkeep.hasOverflowed

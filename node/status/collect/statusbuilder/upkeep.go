@@ -59,7 +59,6 @@ type upkeepSample struct {
 	warnings       []health.Problem
 	refusedInboxes []string // see natsembed.Server.RefusedInboxes
 	failingDevices []findings.FailingDevice
-	flawedDevices  []string
 	displacements  []findings.Displacement
 	userIDPorts    map[string][]string
 	largeClients   []findings.LargeClient
@@ -118,7 +117,6 @@ func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, 
 	s.hasOverflowed = srv.OverflowedWithin(findings.OverflowPeriod)
 	s.usage = sampleUsage(srv)
 	s.displacements = sampleDisplacements(srv)
-	s.flawedDevices = srv.FlawedCertificates()
 	s.warnings = slices.Concat(s.warnings, srv.ClosedListeners())
 	s.userIDPorts = srv.UserIDPorts()
 	if unit.RunsDisabled() {
