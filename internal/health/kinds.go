@@ -52,6 +52,7 @@ const (
 	MQTTListener     = "mqtt_listener"
 	Bridge           = "bridge"
 	LostBackup       = "lost_backup"
+	ShortAcks        = "short_acks"
 
 	// ContainerMemory comes only from a node of release 1.1, which then keeps the memory budget of its container's host.
 	ContainerMemory = "container_memory"
@@ -68,7 +69,7 @@ var (
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, ChannelLimit, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
 		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart, Bridge, MQTTSettings,
-		MQTTListener, LostBackup, ContainerMemory,
+		MQTTListener, LostBackup, ContainerMemory, ShortAcks,
 	}
 	// LossKinds are the problems that count lost messages. Their texts change only with the losses, and not with time.
 	LossKinds = []string{LostWrites, DeclaredLosses, Gap, "lost_messages", "mqtt_lost_messages", "skipped_messages", "refused_messages"}

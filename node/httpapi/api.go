@@ -32,6 +32,8 @@ type Options struct {
 	// Clock and ClearLosses may be called only within Inspect. The second is member.Member.ClearLossesOf.
 	Clock       streamstats.Clock
 	ClearLosses func(s *machine.Stream, consumer string, index uint64) error
+	// AckPrefix is member.Member.AckPrefix. It too may be called only within Inspect.
+	AckPrefix func(account string) string
 	// Inventory and StreamRate are streamstats.Taker.Take and streamstats.Sampler.Rate.
 	Inventory  func(context.Context) (*streamstats.Inventory, error)
 	StreamRate func(machine.Incarnation) (perSecond float64, known bool)

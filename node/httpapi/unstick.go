@@ -96,8 +96,16 @@ func currentDelivery(r *request) (seq uint64, d delivery, err error) {
 
 // respondTo sends a response to a delivery, and returns when the leader has applied it.
 func respondTo(r *request, d delivery, response string) error {
-	subject := fmt.Sprintf("$JS.ACK.%s.%s.%d.%d.%d.%d.0", r.name("stream"), r.name("consumer"), d.Deliveries, d.Seq, d.ConsumerSeq, d.Stamp)
-	_, err := r.Request(subject, []byte(response))
+	// It takes the form that the worker has, because the short one may reach a namesake at a linked site.
+	prefix, err := inspect(r, func(a *machine.Account) string { return r.api.AckPrefix(a.Name()) })
+	if err != nil {
+		return err
+	}
+	if prefix == "" {
+		return notAwaited(d.Seq)
+	}
+	subject := fmt.Sprintf("%s%s.%s.%d.%d.%d.%d.0", prefix, r.name("stream"), r.name("consumer"), d.Deliveries, d.Seq, d.ConsumerSeq, d.Stamp)
+	_, err = r.Request(subject, []byte(response))
 	return err
 }
 

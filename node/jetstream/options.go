@@ -74,6 +74,8 @@ type Options struct {
 	// ScopedReplies puts the domain and a hash of the account into the subjects of acks and flow
 	// control responses. It is the feature flag js_ack_fc_v2 of nats-server.
 	ScopedReplies bool
+	// PrefersScopedReplies does the same once the cluster has the level feature.ScopedReplies. Reconfigure can change it.
+	PrefersScopedReplies bool
 	// ScopedRequests puts the domain, a hash of the account, the origin and its consumer into the reply subjects of
 	// the requests of sources and mirrors. It is the feature flag js_api_reply_v2 of nats-server.
 	ScopedRequests bool
@@ -160,6 +162,7 @@ func (o *Options) settings() env.Settings {
 		Members: o.CountMembers, ScopedReplies: o.ScopedReplies, Imports: o.Imports, Rights: o.Rights, Served: o.Served, Titles: o.Titles,
 		Limits: o.Limits, Allowed: o.Allowed, MaxPayload: o.MaxPayload, MaxResponse: o.MaxAnswer, MaxOutbound: o.MaxOutbound,
 		CopyRate: o.CopyRate, Incomplete: o.Incomplete, StoreLimitBytes: o.Storage.MaxStore, DiskBytes: o.DiskBytes, ScopedRequests: o.ScopedRequests,
+		PrefersScopedReplies: o.PrefersScopedReplies,
 	}
 }
 
@@ -170,6 +173,7 @@ func (d *Door) Reconfigure(next Options) {
 	o, before := &d.options, *d.api.ConfiguredLimits()
 	o.Imports, o.Limits, o.Allowed = next.Imports, next.Limits, next.Allowed
 	o.Served, o.Titles, o.MaxPayload = next.Served, next.Titles, next.MaxPayload
+	o.PrefersScopedReplies = next.PrefersScopedReplies
 	o.Storage = next.Storage
 	d.reports.SetStorage(o.Storage)
 	d.env.FormerRights = o.Rights
@@ -181,4 +185,15 @@ func (d *Door) Reconfigure(next Options) {
 	if before != *d.api.ConfiguredLimits() && d.leads() {
 		d.api.ProposeLimits()
 	}
+}
+
+// ReplyScope returns the two tokens by which the long form of an ack's subject names a domain and an account of the NATS server.
+func ReplyScope(domain, account string) string { return wire.Scope(domain, account) }
+
+// AckPrefix returns what precedes the stream's name in the subjects of acks now, with its last dot.
+func (d *Door) AckPrefix() string {
+	if d.env.ScopesReplies() {
+		return wire.AckPrefix + wire.Scope(d.env.Domain, d.env.AccountName) + "."
+	}
+	return wire.AckPrefix
 }

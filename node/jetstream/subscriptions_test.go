@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/jetstream/internal/backup"
 )
 
@@ -61,6 +62,34 @@ func TestBackupsAndRestoresSubscribeWhileTheyRun(t *testing.T) {
 	f.wantSubscriptions("$JS.SNAPSHOT.RESTORE.", begun.DeliverSubject)
 	f.wait(time.Duration(backup.AckTimeout+backup.ChunkTimeout) + time.Second)
 	f.wantSubscriptions("$JS.SNAPSHOT.", Presence(false))
+}
+
+func TestRepliesGetTheirScopeWithTheLevelAndWithoutARestart(t *testing.T) {
+	f := newFixture(t, atLevel(feature.ScopedReplies-1), func(o *Options) { o.Domain, o.PrefersScopedReplies = "edge", true })
+	f.createStream(orders())
+	f.createConsumer("ORDERS", work())
+	var got []sent
+	expectForm := func(prefix string) {
+		t.Helper()
+		f.publish("orders.a", "job")
+		got = append(got, f.want(f.pull("ORDERS", "work", "1"), "job")...)
+		if reply := got[len(got)-1].reply; !strings.HasPrefix(reply, prefix+"ORDERS.work.") || f.door.AckPrefix() != prefix {
+			t.Errorf("the reply subject is %s and the prefix is %s, want %s", reply, f.door.AckPrefix(), prefix)
+		}
+	}
+	expectForm("$JS.ACK.")
+	f.node.level = feature.ScopedReplies
+	expectForm("$JS.ACK.edge." + globalHash + ".")
+	options := f.door.options
+	options.PrefersScopedReplies = false
+	f.door.Reconfigure(options)
+	expectForm("$JS.ACK.")
+	for _, delivery := range got {
+		f.ack(delivery, "")
+	}
+	if info := f.info("ORDERS", "work"); info.AckFloor.Stream != 3 {
+		t.Errorf("after the acks: %+v", info)
+	}
 }
 
 func TestScopedRepliesNameTheDomainAndTheAccount(t *testing.T) {

@@ -1,6 +1,8 @@
 package member
 
 import (
+	"slices"
+
 	"holdfast/node/jetstream"
 	"holdfast/node/member/internal/declare"
 	"holdfast/node/serving/frontend"
@@ -47,6 +49,15 @@ func reconfigureJetStream(b *frontendBuilder, index int, f frontend.Frontend) {
 	f.(*jetstream.Door).Reconfigure(jetStreamOptions(b, index))
 }
 
+// AckPrefix is jetstream.Door.AckPrefix for an account of the state machine. It is "" if the member does not serve that account.
+func (m *Member) AckPrefix(account string) string {
+	index := slices.IndexFunc(m.options.Accounts, func(a Account) bool { return a.Name == account && a.Bus != nil })
+	if s := m.session; index >= 0 && !s.closed {
+		return s.frontends.At(s.served[index].first).(*jetstream.Door).AckPrefix()
+	}
+	return ""
+}
+
 func jetStreamOptions(b *frontendBuilder, index int) jetstream.Options {
 	o, account := b.options, &b.options.Accounts[index]
 	return jetstream.Options{
@@ -55,7 +66,7 @@ func jetStreamOptions(b *frontendBuilder, index int) jetstream.Options {
 		Bus: account.Bus, Limits: account.Limits, Allowed: account.Allowed, ScopedReplies: account.ScopedReplies, Rights: account.Rights,
 		Name: o.Name, CountMembers: b.members, Served: b.served, Titles: b.titles, Domain: o.Domain, ScopedRequests: account.ScopedRequests,
 		Server: o.Server, Inspect: o.Inspect, Reload: o.Reload, Storage: o.Storage, DiskBytes: o.DiskBytes, Zone: o.Zone,
-		MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches, CopyRate: o.CopyRate,
+		MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches, CopyRate: o.CopyRate, PrefersScopedReplies: account.PrefersScopedReplies,
 		Incomplete: b.incomplete, Fenced: func(reply []byte) bool { return b.isFenced(account.Name, reply) },
 	}
 }

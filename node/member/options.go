@@ -32,6 +32,8 @@ type Account struct {
 	Imports []string
 	// ScopedReplies puts the domain and the account into the subjects of acks (js_ack_fc_v2).
 	ScopedReplies bool
+	// PrefersScopedReplies does the same once the cluster has the level for it.
+	PrefersScopedReplies bool
 	// Rights has the users whose requests Bus marks with their names.
 	Rights rights.Table
 	// ScopedRequests puts the domain and the account into the reply subjects of the requests of sources and mirrors (js_api_reply_v2).

@@ -25,6 +25,9 @@ func Check(cfg *config.Config) {
 	if warning := exposedHTTP(in.options, in.httpAddress); warning != "" {
 		cfg.Warn("http.listen", "%s", warning)
 	}
+	if warning := newTopology(in, "", false).shortAckWarning(in.findShortAckRule()); warning != "" {
+		cfg.Warn("nats.include", "%s", warning)
+	}
 	if warning := uncoveredAddress(in.options, in.givenHosts); warning != "" {
 		cfg.Warn("nats.tls.cert", "%s", warning)
 	}

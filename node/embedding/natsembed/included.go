@@ -65,6 +65,8 @@ type included struct {
 	lockedPorts  []string        // see lockIfOpen
 	payload      payloadPlan
 
+	shortAckRule string // see findShortAckRule
+
 	hasSitePort   bool   // the port for leaf nodes comes from the node's own configuration
 	uplinkAccount string // of the [hub] table; "" without one
 }
@@ -78,6 +80,8 @@ type includedAccount struct {
 	limits    server.JetStreamAccountLimits // in the form of machine.AccountLimits
 	tiers     machine.Tiers                 // they take the place of limits, if there are any
 	services  []string                      // subjects under which it imports services of other accounts
+	// The subjects of its exports, and those of its imports as the exporters call them.
+	exported, imported []string
 }
 
 // unlimited are the limits of an account that configures none.
@@ -105,6 +109,7 @@ func readConfigured(cfg *config.Config, live bool) (*included, error) {
 	mqttport.DenyCopies(in.options)
 	in.addSiteLinks(cfg, complain)
 	in.addMosquitto(cfg, complain)
+	in.shortAckRule = in.findShortAckRule()
 	if err != nil && in.options.AccountResolver != nil {
 		in.options.AccountResolver.Close()
 	}
@@ -219,6 +224,9 @@ func (in *included) readAccounts(block any) {
 				a.jetstream, a.limits = accountJetStream(value)
 			case "imports":
 				a.services = importedServices(value)
+				a.imported = sharedSubjects(value)
+			case "exports":
+				a.exported = sharedSubjects(value)
 			}
 		}
 		in.accounts = append(in.accounts, a)

@@ -30,16 +30,17 @@ type InForce struct {
 // InForce returns the present description, which the caller must not change. It is nil before Attach.
 func (s *Server) InForce() *InForce { return withMosquitto(s.inForce.Load(), s.links.devices.Files()) }
 
-// noteInForce keeps the description of the options that the server has just taken, and logs their
+// noteInForce keeps the description of the options that the server has just taken from a file, and logs their
 // warnings. The caller holds the keeper's lock, so no other reload runs.
-func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, maxPayload int, certificates map[string]time.Time) {
+func (s *Server) noteInForce(opts *server.Options, in *included, certificates map[string]time.Time) {
 	uncovered := uncoveredAddress(opts, s.links.written.givenHosts) // the others keep giving the address of the start
 	open := openPorts(opts, s.links.written.plainMQTT)
 	warnings := health.Problems(health.Warning, health.OpenPort, open, exposedHTTP(opts, s.links.written.httpAddress))
 	warnings = append(warnings, health.Problems(health.Warning, health.CertificateNames, uncovered)...)
 	warnings = append(warnings, health.Problems(health.Warning, health.NoCertificate, s.links.written.missingCertificates(opts)...)...)
+	warnings = append(warnings, health.Problems(health.Warning, health.ShortAcks, s.links.ways.shortAckWarning(in.shortAckRule))...)
 	warnings = append(warnings, s.links.included.lockAlarms(opts)...)
-	s.inForce.Store(&InForce{Accounts: accounts, Certificates: certificates, Warnings: warnings, MQTT: sharedMQTTSettings(opts, maxPayload)})
+	s.inForce.Store(&InForce{Accounts: in.logins, Certificates: certificates, Warnings: warnings, MQTT: sharedMQTTSettings(opts, in.maxPayload())})
 	for _, warning := range warnings {
 		s.links.logger.Warn(warning.Text)
 	}

@@ -158,6 +158,7 @@ func (k *keeper) remove(leaves func(*accountLink) bool) error {
 func (k *keeper) settings() Settings {
 	first, in := k.links.included, k.plan.included
 	s := Settings{Domain: first.domain, MaxPayload: k.links.maxPayload(in), Batches: first.batchLimits(), Strict: !first.options.NoJetStreamStrict}
+	prefersScope := k.links.ways.mayScopeReplies && k.plan.shortAckRule == ""
 	s.Accounts = make([]member.Account, len(k.places))
 	for place := range k.told.Accounts {
 		s.Accounts[place].Name = k.told.Accounts[place].Name
@@ -170,8 +171,9 @@ func (k *keeper) settings() Settings {
 		s.Accounts[l.place.Load()] = member.Account{
 			Name: machineName(a.name), Title: a.title, Group: leafCluster(k.links.cluster, a.name), System: a.system, Imports: a.services, Bus: l.Link,
 			Limits: in.machineLimits(a), Allowed: in.accountLimits(a), ScopedReplies: k.links.ways.scopedReplies,
-			Rights:         in.restricted[a.name].table,
-			ScopedRequests: first.options.FeatureFlags[server.FeatureFlagJsAPIReplyFormatV2],
+			PrefersScopedReplies: prefersScope,
+			Rights:               in.restricted[a.name].table,
+			ScopedRequests:       first.options.FeatureFlags[server.FeatureFlagJsAPIReplyFormatV2],
 		}
 	}
 	return s

@@ -230,7 +230,7 @@ func (r *Reload) reloadServer() error {
 		r.leafs.setTimeouts(&opts.LeafNode)
 	})
 	r.server.remotes.Store(new(r.leafs.block.Remotes))
-	r.server.noteInForce(next, r.next.logins, r.next.maxPayload(), certificates)
+	r.server.noteInForce(next, r.next.included, certificates)
 	r.server.followUsers(r.next.included)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil

@@ -122,7 +122,7 @@ func (s *Server) Attach() error {
 func (s *Server) attachLinks() (err error) {
 	k, w := s.links.keeper, s.links.watcher
 	k.mu.Lock()
-	s.noteInForce(s.links.options, s.links.included.logins, s.links.written.maxPayload(), certificateEnds(s.links.written.options))
+	s.noteInForce(s.links.options, s.links.written, certificateEnds(s.links.written.options))
 	if k.srv = s.nats; w == nil {
 		err = k.follow(k.plan)
 	}

@@ -22,6 +22,8 @@ type topology struct {
 	operator, mqtt                      bool
 	// scopedReplies is true if the subjects of acks and flow control name the domain.
 	scopedReplies bool
+	// mayScopeReplies is true if they should do so, and no setting decides it; see ackscope.go.
+	mayScopeReplies bool
 
 	cluster, domain string
 	// secret makes the queue groups of a server without routes hard to guess. Other servers have none:
@@ -47,6 +49,7 @@ func newTopology(in *included, cluster string, routes bool) *topology {
 	// Without the domain, an ack that crosses a gateway would reach every consumer of that name.
 	scoped, isSet := opts.FeatureFlags[server.FeatureFlagJsAckFormatV2]
 	t.scopedReplies = scoped || !isSet && t.hasDomainAndGateways()
+	t.mayScopeReplies = !isSet && !t.scopedReplies && t.domain != "" && (t.uplinks || t.leafPort)
 	if !routes {
 		t.secret = []byte(rand.Text()) // nobody else needs to know the groups
 	}

@@ -33,9 +33,9 @@ type consumer struct {
 	set     *Set
 	stream  *Stream
 	key     string // stream.consumer
-	// replyPrefix begins the reply subjects of its deliveries; see subjects.go.
-	replyPrefix []byte
-	subscribed  subscribed
+	// The prefixes of the reply subjects of its deliveries, in both forms; see subjects.go.
+	shortPrefix, scopedPrefix string
+	subscribed                subscribed
 
 	pulls   pullQueue
 	unheard []*unheardPull
@@ -105,7 +105,8 @@ func (cs *Set) Open(m *machine.Consumer, now int64) {
 		lastActive: now,
 		doubtful:   cs.doubtfulSeq(m),
 	}
-	c.replyPrefix = []byte(wire.AckPrefix + c.replyName() + ".")
+	c.shortPrefix = wire.AckPrefix + key + "."
+	c.scopedPrefix = wire.AckPrefix + cs.scope + "." + key + "."
 	c.lastDelivered = now
 	cs.byIncarnation[m.Incarnation()] = c
 	cs.byName[key] = c

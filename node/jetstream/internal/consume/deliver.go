@@ -216,7 +216,7 @@ func (c *consumer) replyReserve(messages int) int {
 func (c *consumer) replySize(messages int) int {
 	const deliveries, timestamp, dots = 1, 19, 4
 	pending, _ := c.machine.Backlog()
-	return len(c.replyPrefix) + deliveries + timestamp + dots +
+	return len(c.replyPrefix()) + deliveries + timestamp + dots +
 		digits(c.machine.Stream().LastSeq()) +
 		digits(c.machine.NextSeq()-1+uint64(messages)) +
 		digits(max(pending, 1)-1)

@@ -54,11 +54,15 @@ func (c *consumer) listenForFlow(listens bool) {
 		return
 	}
 	c.subscribed.flow = listens
-	subject := wire.FlowPrefix + c.replyName() + ".*"
+	change := c.set.Bus.Unsubscribe
 	if listens {
-		c.set.Bus.Subscribe(subject, "")
-	} else {
-		c.set.Bus.Unsubscribe(subject, "")
+		change = c.set.Bus.Subscribe
+	}
+	if !c.set.ScopedReplies {
+		change(wire.FlowPrefix+c.key+".*", "")
+	}
+	if c.set.ScopedReplies || c.set.Domain != "" { // with a domain, the form can change while the cursor lives
+		change(wire.FlowPrefix+c.set.scope+"."+c.key+".*", "")
 	}
 }
 

@@ -180,7 +180,7 @@ func (c *consumer) load(delivery *machine.Delivery) (machine.Message, bool) {
 
 // writeAddress writes the reply subject of a delivery to Set.address.
 func (c *consumer) writeAddress(delivery *machine.Delivery) {
-	b := append(c.set.address[:0], c.replyPrefix...)
+	b := append(c.set.address[:0], c.replyPrefix()...)
 	b = strconv.AppendUint(b, delivery.Deliveries, 10)
 	b = append(b, '.')
 	b = strconv.AppendUint(b, delivery.StreamSeq, 10)

@@ -12,14 +12,21 @@ import (
 //	$JS.ACK.[<domain>.<account hash>.]<stream>.<consumer>.<deliveries>.<stream seq>.<consumer seq>.<time>.<pending>
 //	$JS.FC.[<domain>.<account hash>.]<stream>.<consumer>.<word>
 //
-// A consumer sends one form and accepts both, so the members can change the setting one by one.
+// A consumer sends one form and accepts both, so the form can change while deliveries are in flight, and at one member after the other.
 
 // replyName returns the tokens by which the consumer's reply subjects name it.
 func (c *consumer) replyName() string {
-	if c.set.ScopedReplies {
+	if c.set.ScopesReplies() {
 		return c.set.scope + "." + c.key
 	}
 	return c.key
+}
+
+func (c *consumer) replyPrefix() string {
+	if c.set.ScopesReplies() {
+		return c.scopedPrefix
+	}
+	return c.shortPrefix
 }
 
 // responseSubjects are the kinds of subjects that a consumer subscribes to.

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"holdfast/internal/feature"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
@@ -46,23 +47,24 @@ type Env struct {
 
 // Settings have the meaning that jetstream.Options gives them.
 type Settings struct {
-	AccountName   string // as the NATS server calls the account
-	System        bool   // the account is the system account
-	Domain        string
-	NodeName      string
-	Members       func() int
-	ScopedReplies bool
-	Imports       []string // subjects of imported services
-	Rights        rights.Table
-	Served        []string
-	Titles        map[string]string
-	Limits        machine.Limits
-	Allowed       *machine.AccountLimits // nil for machine.DefaultLimits
-	MaxPayload    int
-	MaxResponse   int
-	MaxOutbound   int
-	CopyRate      func() int
-	Incomplete    func(*machine.Stream) bool
+	AccountName          string // as the NATS server calls the account
+	System               bool   // the account is the system account
+	Domain               string
+	NodeName             string
+	Members              func() int
+	ScopedReplies        bool
+	PrefersScopedReplies bool
+	Imports              []string // subjects of imported services
+	Rights               rights.Table
+	Served               []string
+	Titles               map[string]string
+	Limits               machine.Limits
+	Allowed              *machine.AccountLimits // nil for machine.DefaultLimits
+	MaxPayload           int
+	MaxResponse          int
+	MaxOutbound          int
+	CopyRate             func() int
+	Incomplete           func(*machine.Stream) bool
 
 	StoreLimitBytes int64 // 0 or less for none
 	DiskBytes       func() int64
@@ -71,3 +73,8 @@ type Settings struct {
 
 // Time returns the present date in UTC. Node.Now is for durations only.
 func (e *Env) Time() time.Time { return time.Unix(0, e.Machine.Date(e.Node.Now())).UTC() }
+
+// ScopesReplies reports whether the subjects of acks and flow control name the domain now. A finalization or a reload can change that.
+func (e *Env) ScopesReplies() bool {
+	return e.ScopedReplies || e.PrefersScopedReplies && e.Machine.Level() >= feature.ScopedReplies
+}

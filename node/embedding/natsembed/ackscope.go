@@ -1,0 +1,112 @@
+package natsembed
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream"
+)
+
+// An ack in the short form crosses links, and reaches every consumer of that name. So a cluster with a domain and a link
+// sends the long form, which names the domain. But a rule that knows only the short form would then stop working.
+// While the files have such a rule, the node keeps the short form and warns.
+
+// shortForms has the prefix of each kind of reply subject, and the number of tokens that follow the consumer's name.
+var shortForms = map[string]int{"$JS.ACK.": 5, "$JS.FC.": 1}
+
+// findShortAckRule describes the first permission, export or import that covers only the short form, or returns "".
+// Permissions to subscribe do not count. At a hub they are about the consumers of a leaf node.
+func (in *included) findShortAckRule() string {
+	var scopes, found []string
+	for _, a := range in.served() {
+		scopes = append(scopes, jetstream.ReplyScope(in.domain, a.name))
+	}
+	examine := func(patterns []string, format string, owner string) {
+		if at := slices.IndexFunc(patterns, func(p string) bool { return lacksLongForm(p, patterns, scopes) }); at >= 0 {
+			found = append(found, fmt.Sprintf(format, patterns[at], owner))
+		}
+	}
+	examineUser := func(name string, p *server.Permissions) {
+		if p != nil && p.Publish != nil {
+			examine(p.Publish.Allow, "the permission %q of user %q", name)
+			examine(p.Publish.Deny, "the denial %q of user %q", name)
+		}
+	}
+	for _, u := range slices.Concat(in.options.Users, in.options.LeafNode.Users) {
+		examineUser(u.Username, u.Permissions)
+	}
+	for _, u := range in.options.Nkeys {
+		examineUser(u.Nkey, u.Permissions)
+	}
+	for _, a := range in.accounts {
+		examine(a.exported, "the export %q of account %q", a.name)
+		examine(a.imported, "the import %q of account %q", a.name)
+	}
+	for _, remote := range in.remotes {
+		examine(remote.DenyImports, "%q in deny_imports of account %q", cmp.Or(remote.LocalAccount, server.DEFAULT_GLOBAL_ACCOUNT))
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	return slices.Min(found) // the server's order of users is random
+}
+
+// lacksLongForm reports whether a pattern matches replies in the short form whose long form no pattern of its list covers.
+func lacksLongForm(pattern string, list, scopes []string) bool {
+	prefix, short := shortRepliesOf(pattern)
+	return short != "" && len(scopes) > 0 && !slices.ContainsFunc(scopes, func(scope string) bool {
+		long := prefix + scope + "." + short
+		return slices.ContainsFunc(list, func(other string) bool { return server.SubjectMatchesFilter(long, other) })
+	})
+}
+
+// shortRepliesOf returns the replies in the short form that a pattern names, apart from their prefix. They are "" if there are none.
+func shortRepliesOf(pattern string) (prefix, replies string) {
+	const names = 2 // of the stream and the consumer
+	for prefix, tail := range shortForms {
+		rest, isOfKind := strings.CutPrefix(pattern, prefix)
+		if !isOfKind {
+			continue
+		}
+		tokens := strings.Split(rest, ".")
+		if last := len(tokens) - 1; tokens[last] == ">" && last < names+tail {
+			tokens = append(tokens[:last], slices.Repeat([]string{"*"}, names+tail-last)...)
+		}
+		// An ack ends with numbers. A name in their place belongs to the long form.
+		isName := func(token string) bool { return token != "*" && strings.Trim(token, "0123456789") != "" }
+		if len(tokens) == names+tail && !slices.ContainsFunc(tokens[names:], isName) {
+			return prefix, strings.Join(tokens, ".")
+		}
+	}
+	return "", ""
+}
+
+// sharedSubjects returns the subjects of a list of exports or imports.
+func sharedSubjects(list any) (subjects []string) {
+	entries, _ := list.([]any)
+	for _, entry := range entries {
+		for _, kind := range []string{"service", "stream"} {
+			subject, isExport := setting(entry, kind).(string)
+			if !isExport {
+				subject, _ = setting(setting(entry, kind), "subject").(string)
+			}
+			if subject != "" {
+				subjects = append(subjects, mappingFunction.ReplaceAllLiteralString(subject, "*"))
+			}
+		}
+	}
+	return subjects
+}
+
+// shortAckWarning takes the result of findShortAckRule. It returns "" unless that rule decides the form.
+func (t *topology) shortAckWarning(rule string) string {
+	if rule == "" || !t.mayScopeReplies {
+		return ""
+	}
+	return fmt.Sprintf("an ack can reach a consumer of the same name in a linked cluster, because %s covers only acks without the domain; "+
+		"add the same subject with %q before the stream's name, and reload; or set js_ack_fc_v2 in feature_flags, and restart", rule, t.domain+".*.")
+}
