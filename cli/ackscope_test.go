@@ -9,13 +9,17 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/node/machine"
 	"holdfast/test/servers"
 )
 
 // addJobs gives a station the stream JOBS, with the consumer worker.
 func (s *station) addJobs(subject string, count int) {
 	s.create(jetstream.StreamConfig{Name: "JOBS", Subjects: []string{subject}})
-	sure(s.js.CreateConsumer(s.t.Context(), "JOBS", jetstream.ConsumerConfig{Durable: "worker", AckWait: 10 * generous}))
+	letters := "dead." + subject
+	s.create(jetstream.StreamConfig{Name: "DEAD", Subjects: []string{letters, letters + ".>"}})
+	worker := jetstream.ConsumerConfig{Durable: "worker", AckWait: 10 * generous, MaxDeliver: 5, Metadata: map[string]string{machine.DeadLetterKey: letters}}
+	sure(s.js.CreateConsumer(s.t.Context(), "JOBS", worker))
 	s.publish(subject, "job", count)
 }
 

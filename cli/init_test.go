@@ -53,7 +53,7 @@ func TestInitWritesEachMembersFiles(t *testing.T) {
 
 func TestInitIsSecureBeyondLoopback(t *testing.T) {
 	t.Chdir(t.TempDir())
-	writeFile(t, "secret", strings.Repeat("random", 8))
+	writeFile(t, sure(filepath.Abs("secret")), strings.Repeat("random", 8))
 	for operands, isSecure := range map[string]bool{
 		"a=10.0.0.1": true, "a=a.example.org": true, "--mqtt --rsa a=10.0.0.1": true, "--secure a=127.0.0.1": true, "--secure --secret secret a=10.0.0.1": true,
 		"a=127.0.0.1": false, "--open a=10.0.0.1": false, "--secret secret a=10.0.0.1": false,
@@ -126,7 +126,8 @@ func TestInitLeavesNothingAfterAnError(t *testing.T) {
 		{"a=10.0.0.1:4222", exitUsage, "4222 is a usual port for clients"},
 		{"a=10.0.0.1:4000", exitUsage, "mesh port from 4224"},
 		{"a=10.0.0.1:80", exitUsage, "mesh port"},
-		{"a=10.0.0.1 b=10.0.0.256", exitFailed, "not an IP address"},
+		{"--open a=10.0.0.1 b=10.0.0.256", exitFailed, "not an IP address"},
+		{"a=10.0.0.1 b=10.0.0.256", exitFailed, "must be the machine's IP address"},
 		{"a=10.0.0.1 b=10.0.0.1:7422", exitFailed, "is already the mesh address"},
 		{"--ram-disk 1GB a=127.0.0.1", exitUsage, "needs `holdfast deploy`"},
 		{"--ram-disk much a=10.0.0.1", exitFailed, `ram_disk_mb = "much"`},

@@ -126,3 +126,14 @@ func TestAPortThatOnlyARestartClosesStillNeedsTheLastUser(t *testing.T) {
 	e.configure("")
 	e.refuses(lastUserGone)
 }
+
+func TestASingleLoginReplacesAListOfUsersInAReload(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	e.write("nats.conf", "authorization { users [{user: old, password: p}] }")
+	e.start()
+	e.write("nats.conf", oneUser)
+	e.accepts()
+	equal(t, "the removed user", e.admits(nats.UserInfo("old", "p")), false)
+	equal(t, "the new user", e.admits(nats.UserInfo("a", "b")), true)
+}

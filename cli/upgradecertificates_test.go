@@ -1,7 +1,13 @@
 package cli
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -24,6 +30,12 @@ func TestAnUpgradeThatLocksDevicesOutNeedsConsent(t *testing.T) {
 	authority := testcert.NewAuthority(t)
 	authority.Issue(2, 1)
 	files := authority.Files
+	key := sure(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	named := func(name string) *x509.Certificate {
+		return &x509.Certificate{Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true}
+	}
+	signed := sure(x509.CreateCertificate(rand.Reader, named("intermediate"), named("root"), key.Public(), key))
+	intermediate := writeFile(t, "intermediate.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed})))
 	finding := []health.Problem{{Kind: weak, Text: "is connected"}}
 	past := []events.Event{{Kind: weak, Time: time.Now().AddDate(0, 0, -20), Text: "was connected"}, {Kind: weak, Time: time.Now(), Ends: true}}
 	for name, c := range map[string]struct {
@@ -36,10 +48,10 @@ func TestAnUpgradeThatLocksDevicesOutNeedsConsent(t *testing.T) {
 		"good certificates":         {level: previous, cafile: files.CA},
 		"a present finding":         {level: previous, cafile: files.CA, problems: finding, want: "is connected"},
 		"an absent device":          {level: previous, cafile: files.CA, events: past, want: "was connected"},
-		"a cafile without the root": {level: previous, cafile: files.Cert, want: "add the root"},
-		"a site that is strict":     {level: previous, cafile: files.Cert, events: past, keys: "mqtt.strict_certificates = true\n"},
+		"a cafile without the root": {level: previous, cafile: intermediate, want: "add the root"},
+		"a site that is strict":     {level: previous, cafile: intermediate, events: past, keys: "mqtt.strict_certificates = true\n"},
 		"a site that says false":    {level: previous, cafile: files.CA, events: past, keys: "mqtt.strict_certificates = false\n", want: "was connected"},
-		"an upgraded node":          {level: protocol.MaxLevel, cafile: files.Cert, events: past},
+		"an upgraded node":          {level: protocol.MaxLevel, cafile: intermediate, events: past},
 	} {
 		monitor := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			var page any = node.Status{Name: "n1", Cluster: "holdfast", MaxLevel: c.level, Problems: c.problems}

@@ -251,6 +251,9 @@ func (r *Reload) options(current *server.Options) *server.Options {
 	in.attached() // it declares the system account
 	next := mergeOptions(current, r.server.links.written.options, in.options)
 	next.MaxPayload = int32(r.server.links.maxPayload(in))
+	if next.Users == nil && next.Nkeys == nil && (next.Username != "" || next.Authorization != "") {
+		next.Nkeys = []*server.NkeyUser{} // without any list, the server would keep its old users, and ignore this login
+	}
 	next.LeafNode = r.leafs.options(current.LeafNode)
 	for _, l := range r.staying() {
 		next.LeafNode.Remotes = append(next.LeafNode.Remotes, l.Remotes()...)
