@@ -50,6 +50,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 		if hasIdentifiers(*keepStore) {
 			fillIdentifiers(t, mqtt)
 		}
+		if hasErasures(*keepStore) {
+			fillErasures(newClient(t, n))
+		}
 		n.kill(t)
 		packStore(t, n.store(), filepath.Join(storesFolder, *keepStore+".tar.gz"))
 		n.start(t)
@@ -93,6 +96,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 			}
 			if hasIdentifiers(archive) {
 				verifyIdentifiers(t, mqtt)
+			}
+			if hasErasures(archive) {
+				verifyErasures(newClient(t, n))
 			}
 			n.stop(t)
 		})
