@@ -9,7 +9,5 @@ func AdmitsAnybody(cfg *config.Config) (bool, error) {
 		return false, err
 	}
 	opts := in.options
-	// The server then adds a no_auth_user by itself.
-	hasOnlySystemAccount := len(in.accounts) == 1 && in.accounts[0].name == in.systemAccount() && !in.hasAuthorization && !in.hasOperator()
-	return !hasLogins(opts) || opts.NoAuthUser != "" || opts.MQTT.NoAuthUser != "" || hasOnlySystemAccount, nil
+	return !hasLogins(opts) || in.admitsBesideSystemAccount() || opts.NoAuthUser != "" || opts.MQTT.NoAuthUser != "", nil
 }

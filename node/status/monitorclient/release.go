@@ -16,7 +16,7 @@ const previousLevel = protocol.MaxLevel - 1
 func fetchStatusFrom(monitor string, level int) (*nodestatus.Status, error) {
 	s, err := fetchStatus(monitor)
 	if err == nil && s.MaxLevel < level {
-		err = cmp.Or(upgradeObstacle(monitor, s), checkFinalized(monitor, s), fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version))
+		err = cmp.Or(checkMemberReleases(s), checkFinalized(monitor, s), fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version))
 	}
 	return s, err
 }
@@ -26,13 +26,14 @@ func fetchStatusFrom(monitor string, level int) (*nodestatus.Status, error) {
 // A node that does not respond gives no error.
 func CheckUpgradePath(monitor string) error {
 	s, err := fetchStatus(monitor)
-	if err != nil {
+	if err != nil || len(s.Members) <= 1 {
 		return nil
 	}
-	return upgradeObstacle(monitor, s)
+	return cmp.Or(checkMemberReleases(s), checkFinalized(monitor, s))
 }
 
-func upgradeObstacle(monitor string, s *nodestatus.Status) error {
+// checkMemberReleases accepts a sole member of any release, because nothing has to run beside it.
+func checkMemberReleases(s *nodestatus.Status) error {
 	if len(s.Members) <= 1 {
 		return nil
 	}
@@ -44,7 +45,7 @@ func upgradeObstacle(monitor string, s *nodestatus.Status) error {
 				"upgrade through each release in turn, or stop all members before you start this release", m.Name, m.Version)
 		}
 	}
-	return checkFinalized(monitor, s)
+	return nil
 }
 
 func checkFinalized(monitor string, s *nodestatus.Status) error {
