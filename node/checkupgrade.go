@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"holdfast/internal/forecast"
 	"holdfast/node/config"
@@ -25,8 +26,15 @@ func checkRunningRelease(cfg *config.Config, monitor string) {
 
 // UpgradeHarms returns who would be locked out if this release took the place of the node at a monitor's HOST:PORT.
 // That node cannot judge this itself. The result is empty if it runs this release already.
-func UpgradeHarms(monitor string, cfg *config.Config) (harms []forecast.Harm) {
-	if cfg.Mosquitto() == nil || cfg.SetsRetired("mqtt.strict_certificates") || !monitorclient.RunsOlderRelease(monitor) {
+func UpgradeHarms(monitor string, cfg *config.Config) []forecast.Harm {
+	if !monitorclient.RunsOlderRelease(monitor) {
+		return nil
+	}
+	return slices.Concat(certificateHarms(monitor, cfg), natsembed.DenialHarms(cfg), channelHarms(monitor, cfg))
+}
+
+func certificateHarms(monitor string, cfg *config.Config) (harms []forecast.Harm) {
+	if cfg.Mosquitto() == nil || cfg.SetsRetired("mqtt.strict_certificates") {
 		return nil
 	}
 	const lockout = "%s: this release refuses the certificates that Mosquitto refuses, so the upgrade may lock devices out: %s"

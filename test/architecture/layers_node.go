@@ -112,7 +112,7 @@ var nodeLayers = map[string]layer{
 	}},
 	"node/status/events": {imports: []string{"internal/health", "internal/host/printable"}},
 	"node/status/monitorclient": {imports: []string{
-		"internal/mqtt/bridge", "internal/mqtt/mqttlog", "node/status/events",
+		"internal/stan/stanmap", "internal/mqtt/bridge", "internal/mqtt/mqttlog", "node/status/events",
 		"node/process/impact", "internal/feature", "internal/forecast", "internal/health", "mesh", "node/config", "node/status/nodestatus", "node/serving/definition", "node/serving/streamcheck", "protocol"}},
 	"internal/activity":   {pure: true},
 	"node/status/journal": {imports: []string{"internal/sites/sitereport", "node/status/events", "node/status/nodestatus", "internal/health", "internal/host/atomicfile", "wal"}},
