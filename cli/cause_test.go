@@ -138,8 +138,8 @@ func TestAPasswordClosesTheOpenPort(t *testing.T) {
 	expectOpen(false, 1)
 
 	writeFile(t, file, strings.Replace(text, "\ninclude", "\n#include", 1)) // as an earlier init wrote it
-	expect(t, "check -c "+file, 0, "nats.conf is not read", warning)
-	reload()
+	expect(t, "check -c "+file, 1, "nats.conf is not read", warning, "the last user is gone")
+	expect(t, "reload --allow-loss -c "+file, 0)
 	expectOpen(true, 2)
 	if logged("nats.conf is not read") != 1 {
 		t.Errorf("the reload does not name the unread file:\n%s", n.Log)

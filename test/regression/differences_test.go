@@ -25,7 +25,7 @@ var differences = []difference{
 const (
 	promptResponses = "A device's response no longer waits for the farthest member"
 	missedResponses = "A subscription that is made just before its request can miss a device's response"
-	quietNeighbours = "A flood no longer pauses its quiet neighbours or costs them their messages"
+	quietNeighbours = "A flood no longer pauses its quiet neighbours. It costs them no messages"
 )
 
 // difference is an intended change of some facts. The program, the aspect and the value that this release shows are
