@@ -122,6 +122,8 @@ func TestAllCommandsOfTheImageFindTheStoreAtMosquittosLocation(t *testing.T) {
 	location := filepath.Join(container.Root, "mounted")
 	store := filepath.Join(location, "holdfast")
 	equal(t, "the error of mkdir", os.MkdirAll(store+unit.RecordSuffix, 0o700), nil)
+	writeFile(t, container.MosquittoFile(), "listener 1883\npersistence_file "+location+"/mosquitto.db\n")
+	equal(t, "the store beside persistence_file", sure(config.Peek(unit.ConfigFile, "store")).Store, store)
 	writeFile(t, container.MosquittoFile(), "listener 1883\npersistence_location "+location+"/\n")
 
 	started := sure(config.Load(unit.ConfigFile, imageOverrides("nats-server")))

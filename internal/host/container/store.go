@@ -17,7 +17,7 @@ import (
 // storeName is the store's directory below Mosquitto's. The member's record lies beside it, so the two outlast the same containers.
 const storeName = "holdfast"
 
-// ChooseStore returns the store of a container whose configuration names none. location is Mosquitto's persistence_location,
+// ChooseStore returns the store of a container whose configuration names none. location is the directory of Mosquitto's database,
 // or "" for the usual one. The warning may be "". ChooseStore writes nothing, and a node that starts there confirms the choice:
 //
 //   - An existing store wins, also if it is not writable. Two stores are an error.

@@ -71,7 +71,7 @@ type Config struct {
 	Limits    Limits
 	// Database is the path of mosquitto.db as the file has it, so it may be relative. It is "" without `persistence true`.
 	Database string
-	// DataDirectory is persistence_location, or "". It may be relative.
+	// DataDirectory is where persistence_location and persistence_file put the database, or "" if they name none. It may be relative.
 	DataDirectory string
 	// SQLite is the line that loads the plugin with which Mosquitto 2.1 keeps its data in SQLite. Database is then "".
 	SQLite Line

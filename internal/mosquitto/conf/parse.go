@@ -238,12 +238,15 @@ func (p *parser) finish() {
 		p.refuse(p.checksRetainSource, "check_retain_source: a retained message stays when its publisher loses the right to its topic; "+
 			"remove the line, import with `holdfast migrate --check-retain-source`, and delete such messages yourself from then on")
 	}
-	p.config.DataDirectory = p.databaseDirectory
+	database := path.Join(p.databaseDirectory, p.databaseName)
+	if p.databaseDirectory != "" || path.Dir(database) != "." {
+		p.config.DataDirectory = path.Dir(database)
+	}
 	switch sqlite := p.config.SQLite; {
 	case sqlite.IsSet(): // Mosquitto refuses `persistence true` beside it, so a mosquitto.db would be out of date
 		p.config.Warnings = append(p.config.Warnings, sqlite.Problemf("%s; then remove the plugin's lines", UnreadableSQLite))
 	case p.persists:
-		p.config.Database = path.Join(p.databaseDirectory, p.databaseName)
+		p.config.Database = database
 	case p.persistence.IsSet():
 		p.warnOfPersistence()
 	}
