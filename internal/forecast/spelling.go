@@ -3,8 +3,8 @@ package forecast
 // Misspelling is a subject, a filter or a right with a wildcard of the other protocol. It is valid, and matches none of the
 // messages that its author has in mind. A device still gets its acknowledgements, so an edit may add one only with consent.
 type Misspelling struct {
-	Stream, Consumer string // of a definition; both are "" for a right
-	Owner            string // the title of that definition, or of those who have the right
+	Stream, Consumer string // of a definition; both are "" for a right or a bridge
+	Owner            string // the title of that definition or bridge, or of those who have the right
 	Written          string
 	Advice           string // the cause and the right spelling
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"slices"
 
 	"holdfast/internal/forecast"
@@ -14,7 +15,8 @@ func (r *definitionReader) warnOfWildcards(d *definition.Written, mistakes []def
 	}
 }
 
-// Misspellings returns the wildcards of MQTT in the definitions and in the rights of the users. It is for the node's own packages.
+// Misspellings returns the other protocol's wildcards in the definitions, in the rights of the users and in the filters of the
+// bridges. It is for the node's own packages.
 func (c *Config) Misspellings() (all []forecast.Misspelling) {
 	for _, d := range c.definitions {
 		all = append(all, d.Misspellings()...)
@@ -24,6 +26,11 @@ func (c *Config) Misspellings() (all []forecast.Misspelling) {
 			if mistake, isFound := natsmap.MistakeInRight(subject); isFound {
 				all = append(all, forecast.Misspelling{Owner: "user " + u.Name, Written: subject, Advice: mistake.String()})
 			}
+		}
+	}
+	for _, b := range c.Bridges() {
+		for _, mistake := range b.Mistakes {
+			all = append(all, forecast.Misspelling{Owner: fmt.Sprintf("bridge %q", b.Name), Written: mistake.Written, Advice: mistake.String()})
 		}
 	}
 	return all

@@ -20,6 +20,7 @@ import (
 	"holdfast/internal/mosquitto/conf"
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/mqtt/bridge/bridgedial"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
 )
 
@@ -68,6 +69,7 @@ type Bridge struct {
 	BlockRule *bridgedial.BlockRule // nil unless a block has TLS
 	Start     Place
 	Remarks   []Remark
+	Mistakes  []natsmap.Mistake // the filters with a wildcard of NATS; each has a remark too
 
 	inputs []any // all that the settings follow from
 

@@ -79,6 +79,7 @@ func (b *Bridge) addTopic(at Place, filter string, t topicLine) {
 	}
 	if mistake, isFound := natsmap.MistakeInFilter(filter); isFound {
 		b.remark(Warning, at, "%v", mistake)
+		b.Mistakes = append(b.Mistakes, mistake)
 	}
 	qos := min(t.qos, 1)
 	if t.direction != "in" {
