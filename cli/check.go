@@ -122,7 +122,7 @@ func checkMosquitto(out io.Writer, file string, overrides config.Overrides) erro
 func compareWithNode(out io.Writer, t checkTarget, cfg *config.Config, allowLoss bool) error {
 	refused, others, err := node.Compare(t.monitor, cfg)
 	if t.monitor == "" && os.Getenv(stagedVariable) == "" { // deploy knows the installed files
-		refused = append(refused, node.CheckSpelling(cfg)...)
+		refused = append(refused, node.CompareWithStore(cfg)...)
 	}
 	harms := slices.Concat(others, refused)
 	printNotes(out, slices.DeleteFunc(slices.Clone(cfg.Notes()), func(note config.Problem) bool {
@@ -153,10 +153,22 @@ func compareWithNode(out io.Writer, t checkTarget, cfg *config.Config, allowLoss
 			}
 		}
 	}
-	if len(refused) > 0 {
-		failures = append(failures, refused)
+	return errors.Join(append(failures, t.refusal(refused))...)
+}
+
+// refusal returns nil without harms. It advises a reload only if there is a node to reload.
+func (t checkTarget) refusal(harms node.HarmError) error {
+	if len(harms) == 0 {
+		return nil
 	}
-	return errors.Join(failures...)
+	if t.monitor != "" {
+		return harms
+	}
+	var lines []error
+	for _, h := range harms {
+		lines = append(lines, errors.New(h.String()))
+	}
+	return errors.Join(append(lines, errors.New("correct the files; or if you intend this, repeat this check with --allow-loss"))...)
 }
 
 func printNotes(out io.Writer, notes []config.Problem) {

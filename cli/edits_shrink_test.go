@@ -45,6 +45,13 @@ func TestAllowShrinkConsentsOnlyToTheEditThatAddsIt(t *testing.T) {
 	e.configure(fmt.Sprintf(stream+key, 5))
 	e.refuses(usedUp)
 	e.node.Kill()
+	expect(t, "check -c "+e.file, exitFailed, loss, "repeat this check with --allow-loss")
+	expect(t, "check --allow-loss -c "+e.file, 0, loss, "is valid")
+	for _, harmless := range []string{fmt.Sprintf(stream+key, 8), fmt.Sprintf(stream+key, 50), fmt.Sprintf(stream, 5)} {
+		e.configure(harmless)
+		expect(t, "check -c "+e.file, 0, "is valid")
+	}
+	e.configure(fmt.Sprintf(stream+key, 5))
 	e.start()
 	nc = sure(nats.Connect(e.clients))
 	defer nc.Close()

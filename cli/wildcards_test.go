@@ -96,3 +96,43 @@ func TestAnEditCannotAddTheOtherProtocolsWildcard(t *testing.T) {
 	e.configure(literal + "[[stream]]\nname = 'NEW'\nsubjects = ['new/#']\n")
 	expect(t, "check -c "+e.file, exitFailed, `write "new.>"`)
 }
+
+func TestAnEditCannotAddAWildcardOfNATSToABridge(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	_, port, _ := strings.Cut(servers.Address(t), ":")
+	far := servers.Address(t)
+	configure := func(keys, lines string) {
+		e.configure(fmt.Sprintf("mqtt.include = 'mosquitto.conf'\n[[mqtt.bridge]]\nname = 'table'\naddresses = [%q]\nno_tls = true\n%s\n", far, keys))
+		e.write("mosquitto.conf", fmt.Sprintf("listener %s 127.0.0.1\nallow_anonymous true\nconnection block\naddress %s\ntopic kept.> out 1\n%s\n", port, far, lines))
+	}
+	const old = "out = ['old.>']\n"
+	configure(old, "")
+	e.start()
+	for _, edit := range []struct{ keys, lines, bridge string }{
+		{"out = ['old.>', 'new.>']", "", "table"},
+		{old + "in = ['new.>']", "", "table"},
+		{old + "topics = ['new.> out 1']", "", "table"},
+		{old, "topic new.> in 1", "block"},
+	} {
+		configure(edit.keys, edit.lines)
+		for _, command := range []string{"check", "reload"} {
+			expect(t, command+" -c "+e.file, exitFailed, fmt.Sprintf(`bridge %q: "new.>"`, edit.bridge), `write "new/#"`, "--allow-loss")
+		}
+	}
+	configure(old+"in = ['new/#']", "topic other/# out 1")
+	e.accepts()
+	e.node.Kill()
+	expect(t, "check -c "+e.file, 0, "is valid")
+}
+
+func TestWithoutANodeCheckNamesARemedyThatNeedsNone(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	e.configure("[[stream]]\nname = 'OLD'\nsubjects = ['plant/#']\n")
+	code, output := holdfast("check", "-c", e.file)
+	if code != exitFailed || !strings.Contains(output, "repeat this check with --allow-loss") || strings.Contains(output, "holdfast reload") {
+		t.Errorf("the check exits with %d:\n%s", code, output)
+	}
+	expect(t, "check -c "+e.file+" --allow-loss", 0, "plant/#", "is valid")
+}
