@@ -123,6 +123,8 @@ func TestInitLeavesNothingAfterAnError(t *testing.T) {
 		{"a=10.0.0.1 A=10.0.0.2", exitUsage, "another member has that name"},
 		{"--avoid-leading b a=10.0.0.1", exitUsage, "no member has that name"},
 		{"a=localhost b=10.0.0.2", exitUsage, "cannot reach the loopback address"},
+		{"a=0.0.0.0", exitUsage, "give the machine's IP address or host name, or use --open"},
+		{"a=[::]:7500", exitUsage, "give the machine's IP address or host name, or use --open"},
 		{"a=10.0.0.1:4222", exitUsage, "4222 is a usual port for clients"},
 		{"a=10.0.0.1:4000", exitUsage, "mesh port from 4224"},
 		{"a=10.0.0.1:80", exitUsage, "mesh port"},

@@ -87,6 +87,10 @@ func NewLayout(cluster string, secure, mayBeOpen bool, operands []string) (*Layo
 		if err := CheckDirectoryName(m.Name); err != nil && l.Secure {
 			return nil, fmt.Errorf("member %q: %w", m.Name, err)
 		}
+		if l.Secure && net.ParseIP(m.host).IsUnspecified() {
+			return nil, fmt.Errorf("member %q: a certificate cannot name %s; give the machine's IP address or host name, "+
+				"or use --open for a site without users and TLS", m.Name, m.host)
+		}
 		if !l.Local && transport.Loopback(m.Mesh()) {
 			return nil, fmt.Errorf("member %q: the other machines cannot reach the loopback address %s; give its address on the network", m.Name, m.host)
 		}
