@@ -214,8 +214,8 @@ func (r *Reviewer) Prepare(next *config.Config) (reload.Change, error) {
 func (r *Reviewer) Started() { r.noteUsers(r.started) }
 
 func (r *Reviewer) noteUsers(applied *impact.Proposal) {
-	if applied.Entrances.Guard.HasUsers {
-		r.options.Record.SetHadUsers(true)
+	if guard := applied.Entrances.Guard; guard.HasUsers || guard.IsOpenOnPurpose {
+		r.options.Record.SetHadUsers(guard.HasUsers)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/health"
+	"holdfast/internal/mosquitto/access"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 )
@@ -24,6 +25,8 @@ type Guard struct {
 	HasUsers bool `json:",omitempty"`
 	// LacksUsers is true if the server admits everybody, although no setting asks for that.
 	LacksUsers bool `json:",omitempty"`
+	// IsOpenOnPurpose is true if the server admits everybody, and mqtt.open_nats asks for that.
+	IsOpenOnPurpose bool `json:",omitempty"`
 	// Ports names the ports beyond loopback that have no other protection than the server's users.
 	Ports []string `json:",omitempty"`
 }
@@ -31,7 +34,8 @@ type Guard struct {
 // guard follows all that adds users and ports to the options.
 func (in *included) guard(cfg *config.Config) Guard {
 	opts := in.options
-	g := Guard{LacksUsers: !hasLogins(opts) || in.admitsBesideSystemAccount()}
+	isOpen := !hasLogins(opts) || in.admitsBesideSystemAccount()
+	var g Guard
 	var hasOwnUsers bool
 	host, number, _ := splitAddress(cfg.NATS.Listen) // config.Load has checked it
 	for _, port := range networkPorts(opts, host, number, in.plainMQTT) {
@@ -43,12 +47,31 @@ func (in *included) guard(cfg *config.Config) Guard {
 	if in.httpAddress != "" && !transport.Loopback(in.httpAddress) {
 		g.Ports = append(g.Ports, in.httpAddress+" (HTTP)")
 	}
-	if g.LacksUsers {
+	switch {
+	case isOpen && in.mosquitto != nil && cfg.MQTT.OpenNATS:
+		g.IsOpenOnPurpose = true
+	case isOpen:
+		g.LacksUsers = true
 		g.HasUsers = hasOwnUsers && len(g.Ports) == 0
-	} else {
-		g.HasUsers = opts.NoAuthUser == "" && !in.isNATSClosed
+	case in.isNATSClosed:
+		g.HasUsers = areGuarded(in.mosquitto.Listeners)
+	default:
+		g.HasUsers = opts.NoAuthUser == ""
 	}
 	return g
+}
+
+// areGuarded reports whether a listener of Mosquitto demands a login, and no other gives all topics to strangers.
+func areGuarded(listeners []*access.Listener) bool {
+	return slices.ContainsFunc(listeners, demandsLogin) && !slices.ContainsFunc(listeners, isOpenToNetwork)
+}
+
+func demandsLogin(l *access.Listener) bool {
+	return l.TLS.RequiresCertificate || (l.PasswordFile.IsSet() && !l.AllowsAnonymous)
+}
+
+func isOpenToNetwork(l *access.Listener) bool {
+	return l.AllowsAnonymous && !l.ACLFile.IsSet() && !l.TLS.RequiresCertificate && !transport.Loopback(l.Address())
 }
 
 // admitsBesideSystemAccount reports whether the server admits clients without a login, because it has only the system account.

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"holdfast/internal/host/shell"
-	"holdfast/mesh/transport"
 	"holdfast/node/config"
 )
 
@@ -22,7 +21,7 @@ func (in *included) mosquittoNotes(cfg *config.Config) (notes, warnings []string
 		warnings = append(warnings, closedNATSWarning(cfg))
 	}
 	for _, l := range files.Listeners {
-		if l.AllowsAnonymous && !l.ACLFile.IsSet() && !l.TLS.RequiresCertificate && !transport.Loopback(l.Address()) {
+		if isOpenToNetwork(l) {
 			warnings = append(warnings, l.Start.Problemf("anybody on the network can read and publish all topics at port %d", l.Port).Error())
 		}
 	}
