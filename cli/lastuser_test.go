@@ -3,12 +3,20 @@ package cli
 import (
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/forecast"
 	"holdfast/internal/health"
+	"holdfast/node"
+	"holdfast/node/config"
+	"holdfast/protocol"
+	"holdfast/test/servers"
 	"holdfast/test/wait"
 )
 
@@ -100,6 +108,56 @@ func TestASiteThatWasAlwaysOpenStaysOpen(t *testing.T) {
 	}
 }
 
+const withMosquitto = everywhere + "mqtt.include = 'mosquitto.conf'\n"
+
+// listenAsMosquitto writes one listener. In its settings, DIR stands for the directory of the files.
+func (e *edited) listenAsMosquitto(settings string) {
+	_, port, _ := net.SplitHostPort(servers.Address(e.T))
+	e.write("passwords", "u:$6$c2FsdHNhbHRzYWx0$"+strings.Repeat("A", 86)+"==\n")
+	e.write("acl", "topic public/#\n")
+	e.write("mosquitto.conf", "listener "+port+" 127.0.0.1\n"+strings.ReplaceAll(settings, "DIR", e.path("")))
+	e.configure(withMosquitto)
+}
+
+func TestTheUsersOfMosquittoGoOnlyWithConsent(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	e.listenAsMosquitto("password_file DIR/passwords\n")
+	e.start()
+	e.node.Shutdown()
+	e.configure(everywhere + "mqtt.listen = '0.0.0.0:0'\n")
+	expect(t, "check -c "+e.file, exitFailed, lastUserGone, "(MQTT)")
+	e.start()
+	equal(t, "a stranger", e.admits(), false)
+	e.awaitLockAlarm(true)
+}
+
+func TestOpenNATSIsConsent(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	e.listenAsMosquitto("password_file DIR/passwords\n")
+	e.start()
+	e.configure(withMosquitto + "mqtt.open_nats = true\n")
+	e.restart()
+	equal(t, "a stranger with open_nats", e.admits(), true)
+	e.accepts()
+	e.configure(everywhere)
+	e.restart()
+	equal(t, "a stranger without Mosquitto's files", e.admits(), true)
+}
+
+func TestAnonymousListenersOfMosquittoAreNoUsers(t *testing.T) {
+	t.Parallel()
+	for _, settings := range []string{"", "acl_file DIR/acl\n", "password_file DIR/passwords\n"} {
+		e := newEdited(t)
+		e.listenAsMosquitto("allow_anonymous true\n" + settings)
+		e.start()
+		e.configure(everywhere)
+		e.restart()
+		equal(t, "a stranger after "+settings, e.admits(), true)
+	}
+}
+
 func TestTheLastUserMayGoWhileAllPortsAreOnLoopback(t *testing.T) {
 	t.Parallel()
 	e := newEdited(t)
@@ -125,6 +183,32 @@ func TestAPortThatOnlyARestartClosesStillNeedsTheLastUser(t *testing.T) {
 	e.write("nats.conf", "")
 	e.configure("")
 	e.refuses(lastUserGone)
+}
+
+func TestAnUpgradeOpensNoPortWithoutConsent(t *testing.T) {
+	t.Parallel()
+	const runs = `"usage": {}, "problems": `
+	for _, c := range []struct {
+		status, keys, include string
+		opens                 bool
+	}{
+		{status: runs + `[]`, keys: everywhere, opens: true},
+		{status: runs + `[{"kind": "open_port", "text": "passwords and messages cross the network unencrypted"}]`, keys: everywhere, opens: true},
+		{status: runs + `[{"kind": "open_port", "text": "anybody can connect without authentication"}]`, keys: everywhere},
+		{status: runs + `[]`, keys: everywhere, include: oneUser},
+		{status: runs + `[]`},
+		{status: `"problems": []`, keys: everywhere},
+	} {
+		previous := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"max_level": %d, %s}`, protocol.MaxLevel-1, c.status)
+		}))
+		t.Cleanup(previous.Close)
+		e := newEdited(t)
+		e.configure(c.keys)
+		e.write("nats.conf", c.include)
+		harms := node.UpgradeHarms(previous.Listener.Addr().String(), sure(config.Load(e.file, config.Overrides{})))
+		equal(t, fmt.Sprintf("the refusal of %+v", c), slices.ContainsFunc(harms, forecast.Harm.NeedsConsent), c.opens)
+	}
 }
 
 func TestASingleLoginReplacesAListOfUsersInAReload(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"holdfast/internal/forecast"
 	"holdfast/node/config"
@@ -24,13 +25,28 @@ func checkRunningRelease(cfg *config.Config, monitor string) {
 	}
 }
 
-// UpgradeHarms returns who would be locked out if this release took the place of the node at a monitor's HOST:PORT.
+// UpgradeHarms returns who would be locked out or let in if this release took the place of the node at a monitor's HOST:PORT.
 // That node cannot judge this itself. The result is empty if it runs this release already.
 func UpgradeHarms(monitor string, cfg *config.Config) []forecast.Harm {
 	if !monitorclient.RunsOlderRelease(monitor) {
 		return nil
 	}
-	return slices.Concat(certificateHarms(monitor, cfg), natsembed.DenialHarms(cfg), channelHarms(monitor, cfg))
+	return slices.Concat(openingHarms(monitor, cfg), certificateHarms(monitor, cfg), natsembed.DenialHarms(cfg), channelHarms(monitor, cfg))
+}
+
+// openingHarms stands in for the record, in which an older release does not note that it has had users.
+func openingHarms(monitor string, cfg *config.Config) []forecast.Harm {
+	entrances, err := natsembed.EntrancesOf(cfg)
+	if err != nil {
+		return nil // Check reports it
+	}
+	guard := entrances.Guard
+	if !guard.LacksUsers || len(guard.Ports) == 0 || !monitorclient.KeepsStrangersOut(monitor) {
+		return nil
+	}
+	const text = "%s: the running node admits nobody from the network without a login, and these files have no user, " +
+		"so the upgrade would admit everybody at %s; add a user, or pass --allow-loss"
+	return []forecast.Harm{forecast.NewHarm(forecast.CutsOffClients, text, cfg.Name, strings.Join(guard.Ports, " and "))}
 }
 
 func certificateHarms(monitor string, cfg *config.Config) (harms []forecast.Harm) {

@@ -2,6 +2,7 @@ package monitorclient
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/internal/health"
@@ -16,6 +17,17 @@ const weakCertificates = "mqtt_weak_certificates"
 func RunsOlderRelease(monitor string) bool {
 	s, err := fetchStatus(monitor)
 	return err == nil && s.MaxLevel < protocol.MaxLevel
+}
+
+// KeepsStrangersOut reports whether a node of release 1.1 has opened its ports, and none admits the network without a login.
+func KeepsStrangersOut(monitor string) bool {
+	s, err := fetchStatus(monitor)
+	if err != nil || s.Usage == nil {
+		return false
+	}
+	return !slices.ContainsFunc(s.Problems, func(p health.Problem) bool {
+		return p.Kind == health.OpenPort && strings.Contains(p.Text, "without authentication") // the kind is also for HTTP without TLS
+	})
 }
 
 // WeakCertificates returns the node's finding on weak certificates, or else the newest event about them, or "".
