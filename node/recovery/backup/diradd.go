@@ -28,6 +28,8 @@ type transfer struct {
 	isTrial bool
 	// diskBytes is the space for the new files that were complete at the end.
 	diskBytes int64
+	// chain is the one that a measured backup would continue, or 0 if its history has diverged.
+	chain int
 }
 
 // add is Add. If the node's snapshot has more bytes than measureAbove, it only measures the new files.
@@ -69,6 +71,9 @@ func (d *Dir) store(a *adding, base run) error {
 		return err
 	}
 	if a.isTrial {
+		if !a.manifest.History.Diverged {
+			a.chain = base.chain
+		}
 		err := a.receive(run{}, NewProgress(d.report, "measured", a.node.Header.Bytes))
 		a.diskBytes += int64(len(a.manifest.encode())) + blockBytes
 		return err

@@ -3,6 +3,7 @@ package backup
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"syscall"
@@ -81,7 +82,7 @@ func (d *Dir) AddWithin(r Retention, recipients Recipients, request Request) (er
 		case err != nil || !t.isTrial:
 			return err
 		default:
-			if err := d.makeSpace(r, t.diskBytes, min(r.usableBytes(), quotaBytes)); err != nil {
+			if err := d.makeSpace(r, t, min(r.usableBytes(), quotaBytes)); err != nil {
 				return err
 			}
 			err, measureAbove = ErrNoSpace, math.MaxInt64
@@ -91,7 +92,8 @@ func (d *Dir) AddWithin(r Retention, recipients Recipients, request Request) (er
 }
 
 // makeSpace frees what a new backup lacks. That backup shares files only with the newest one, which stays.
-func (d *Dir) makeSpace(r Retention, neededBytes, usableBytes int64) error {
+func (d *Dir) makeSpace(r Retention, measured transfer, usableBytes int64) error {
+	neededBytes := measured.diskBytes
 	if neededBytes <= usableBytes {
 		return nil
 	}
@@ -101,10 +103,27 @@ func (d *Dir) makeSpace(r Retention, neededBytes, usableBytes int64) error {
 	}
 	count := slices.IndexFunc(u.freedBytes, func(freed int64) bool { return usableBytes+freed >= neededBytes })
 	if count < 0 {
-		return fmt.Errorf("%w: the backup needs %.1f MiB, %.1f MiB are free for it, and deleting old backups would free only %.1f MiB",
-			ErrNoSpace, mebibytes(neededBytes), mebibytes(max(usableBytes, 0)), mebibytes(slices.Max(u.freedBytes)))
+		return fmt.Errorf("%w: the backup needs %.1f MiB, %.1f MiB are free for it, and deleting old backups would free only %.1f MiB%s",
+			ErrNoSpace, mebibytes(neededBytes), mebibytes(max(usableBytes, 0)), mebibytes(slices.Max(u.freedBytes)), d.adviceOnChains(measured.chain))
 	}
 	return d.deleteEarly(r, u.expendable[:count], false)
+}
+
+// adviceOnChains names the manifests that keep each chain other than the current one. It is empty if there is no such chain.
+func (d *Dir) adviceOnChains(current int) (advice string) {
+	keepers := make(map[int]string)
+	for _, r := range d.runs {
+		if keepers[r.chain] == "" {
+			keepers[r.chain] = r.manifestFile()
+		} else { // each would stay as the last one
+			keepers[r.chain] = fmt.Sprintf("%s/*-chain%d-*", manifestsDir, r.chain)
+		}
+	}
+	delete(keepers, current)
+	for _, chain := range slices.Sorted(maps.Keys(keepers)) {
+		advice += fmt.Sprintf("; if you no longer need the earlier chain %d, delete %s", chain, d.files.path(keepers[chain]))
+	}
+	return advice
 }
 
 // SpareStore deletes the fewest old backups that leave a quarter of the store's file system free, or that shrink the

@@ -91,6 +91,36 @@ func TestNoBackupIsDeletedInVain(t *testing.T) {
 	d.wantBackups(3)
 }
 
+func TestTheErrorNamesTheManifestsThatKeepAnOldChain(t *testing.T) {
+	for name, c := range map[string]struct {
+		oldNights, newNights int
+		want                 string
+	}{
+		"before the new chain begins": {1, 0, "manifests/000001-chain1-"},
+		"beside the new chain":        {1, 1, "manifests/000001-chain1-"},
+		"with several backups":        {2, 1, "manifests/*-chain1-*"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, m := &disk{vault: newVault(t), sizeBytes: 1 << 40}, newMember(t, 1, 0)
+			d.nights(newMember(t, 2, 0), c.oldNights)
+			d.nights(m, c.newNights)
+			d.sizeBytes = d.usedBytes() + ringBytes/2 - int64(c.oldNights-1)*ringBytes
+			m.turnOver(ringEntries)
+			err := d.night(m, d.request(m, 1<<30))
+			if !errors.Is(err, ErrNoSpace) || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "chain2") {
+				t.Fatalf("got %v", err)
+			}
+			_, pattern, _ := strings.Cut(err.Error(), ", delete ")
+			paths, err := filepath.Glob(pattern)
+			must(t, err)
+			for _, path := range paths {
+				must(t, os.Remove(path))
+			}
+			must(t, d.night(m, d.request(m, 1<<30)))
+		})
+	}
+}
+
 func TestBackupsLeaveSpaceForTheStore(t *testing.T) {
 	for name, c := range map[string]struct {
 		otherBytes int64
