@@ -54,7 +54,7 @@ func TestAStrangersSessionIsListedBesideTheOneThatItCouldNotErase(t *testing.T) 
 	r, address := startWithMQTT(t)
 	device(t, address, "admin", "valve", true).Subscribes(1, "plant/#").Leaves()
 	device(t, address, "admin", "sender", false).Publishes(1, "plant/secret/a", "1")
-	device(t, address, "sensor", "valve", false) // it may read only a part of that filter
+	device(t, address, "sensor", "valve", false) // it may not read that message
 	r.as("sensor").awaitClients("mqtt valve$user:sensor sensor: 1\n")
 	device(t, address, "admin", "valve", true).Gets("plant/secret/a 1")
 }

@@ -230,6 +230,15 @@ func TestAUserWithTheSameACLContinuesASessionWithAWiderFilter(t *testing.T) {
 	s.logIn(loginOf("guest", "p1")).expect("to/p1")
 }
 
+func TestARenamedUserGetsTheMessagesOfAWiderFilter(t *testing.T) {
+	const rights = "\ntopic read cmd/1/#\ntopic deny cmd/1/secret\n"
+	s := startFileSite(t, servers.Cluster{}, "user pump"+rights)
+	s.logIn(loginOf("pump", "p1"), "cmd/#").hangUp()
+	s.logIn(loginOf("admin", "admin")).publish("cmd/1/a")
+	s.edit("acl", adminACL+"user guest"+rights)
+	s.logIn(loginOf("guest", "p1")).expect("cmd/1/a")
+}
+
 func TestAReloadChecksLoginsAndWillsAgain(t *testing.T) {
 	s := startFileSite(t, servers.Cluster{}, "pattern wills/%c\n")
 	withWill := func(user, clientID string) *client {

@@ -94,7 +94,6 @@ func (s *socket) Close() {
 func (s *socket) Login() *mqttdevice.Login              { return &s.login }
 func (s *socket) Resolve(subject string) (string, bool) { return subject, true }
 func (s *socket) MaySubscribe(_, _ string) bool         { return true }
-func (s *socket) MayRead(_, _ string) (some, all bool)  { return true, true }
 func (s *socket) MayReceive(_, _, _ string) bool        { return true }
 func (s *socket) Release(cost int)                      { s.cost -= cost }
 

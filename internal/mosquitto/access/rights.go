@@ -53,21 +53,6 @@ func (r *Rules) HidesRetained(port int, user, clientID, topic string) (isHidden 
 	return isHidden
 }
 
-// MayRead reports whether a client may read some of the topics of a filter's NATS pattern, and whether it may read all.
-func (g *Grants) MayRead(pattern string) (some, all bool) {
-	if g.within(pattern) == "" {
-		return true, true
-	}
-	filter := natsmap.Filter{Pattern: pattern}.String()
-	for _, r := range slices.Concat(g.lists[:]...) {
-		_, isRelevant := r.readsWithin(filter, pattern)
-		if isRelevant && (r.grants != 0 || covers(r.filter, filter)) {
-			return r.grants != 0, false
-		}
-	}
-	return false, false
-}
-
 // readsWithin reports whether a rule decides on reading some topics of a filter, which comes in both spellings.
 // It also returns the rule's own NATS pattern.
 func (r rule) readsWithin(filter, pattern string) (ownPattern string, isRelevant bool) {

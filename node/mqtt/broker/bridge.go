@@ -149,7 +149,6 @@ func (*bridgeLink) Subscribed(_, _ string)                {}
 func (*bridgeLink) Unsubscribed(_, _ string)              {}
 func (*bridgeLink) Resolve(subject string) (string, bool) { return subject, true }
 func (*bridgeLink) MaySubscribe(_, _ string) bool         { return true }
-func (*bridgeLink) MayRead(_, _ string) (some, all bool)  { return true, true }
 func (*bridgeLink) MayReceive(_, _, _ string) bool        { return true }
 func (*bridgeLink) Admit(int) bool                        { return true }
 func (*bridgeLink) Space() int                            { return math.MaxInt }

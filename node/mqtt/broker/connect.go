@@ -146,8 +146,8 @@ func (h *host) checkConnect(c *conn) *packet.Error {
 		return &packet.Error{Reason: packet.ServerUnavailable, Text: "the node is stopping"}
 	case isReserved && c.line == nil:
 		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is reserved for a bridge"}
-	case strings.Contains(c.clientID, userMark) && c.line == nil:
-		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "a client ID must not contain " + userMark}
+	case strings.Contains(c.clientID, mqttlog.UserMark) && c.line == nil:
+		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "a client ID must not contain " + mqttlog.UserMark}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
 )
 
@@ -28,7 +29,7 @@ func (c *conn) announceFileTerms(properties *packet.Properties) {
 		properties.ServerKeepAlive = &terms.KeepAliveSeconds
 	}
 	if terms.HasAssignedID {
-		properties.AssignedClientID = presentedID(c.clientID)
+		properties.AssignedClientID = mqttlog.PresentedID(c.clientID)
 	}
 }
 

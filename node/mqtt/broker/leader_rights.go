@@ -58,7 +58,7 @@ func (l *leader) rightsOf(s *machine.MQTTSession, pattern string) mqttlog.Rights
 	if s == nil || users == nil || !l.sharesQueues() || s.IsBridge() {
 		return ""
 	}
-	return users.Rights(s.User, presentedID(s.ClientID), pattern)
+	return users.Rights(s.User, mqttlog.PresentedID(s.ClientID), pattern)
 }
 
 func (l *leader) hasRightsToReview() bool {
@@ -105,7 +105,7 @@ func (l *leader) reviewWill(s *machine.MQTTSession, previous, users Users) {
 	if previous == nil || s.Connected || !l.hasWill(s) {
 		return
 	}
-	clientID := presentedID(s.ClientID)
+	clientID := mqttlog.PresentedID(s.ClientID)
 	if previous.MayPublish(s.User, clientID, s.Will.Subject) && !users.MayPublish(s.User, clientID, s.Will.Subject) {
 		l.forgetWill(s, "its user has lost the right to its topic")
 	}

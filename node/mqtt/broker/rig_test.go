@@ -36,6 +36,7 @@ type rig struct {
 	heard     []*device.Message
 	listens   map[filterKey]bool
 	mappings  map[string]string
+	level     byte   // of the entries
 	forbidden string // a subject or a pattern
 	user      string // of the next connections
 	clients   []*client
@@ -45,8 +46,10 @@ type rig struct {
 
 const rigPacketBytes = 1 << 20
 
-func newRig(t testing.TB) *rig {
-	r := &rig{t: t, machine: machine.New(machine.Options{}), now: 1_700_000_000e9, listens: map[filterKey]bool{}}
+func newRig(t testing.TB) *rig { return newRigAt(t, protocol.MaxLevel) }
+
+func newRigAt(t testing.TB, level byte) *rig {
+	r := &rig{t: t, level: level, machine: machine.New(machine.Options{}), now: 1_700_000_000e9, listens: map[filterKey]bool{}}
 	r.broker = New(Options{
 		Machine: r.machine, Node: r, Queue: &r.queue, Router: r, Logger: slog.New(slog.NewTextHandler(&r.log, nil)), Host: 1,
 		Limits: func() mqttlog.Limits {
@@ -73,7 +76,7 @@ func (r *rig) Leader() string {
 }
 
 func (r *rig) Propose(data []byte) (uint64, error) {
-	data[0] = protocol.MaxLevel
+	data[0] = r.level
 	r.entries = append(r.entries, data)
 	return uint64(len(r.entries)), nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"log/slog"
 	"slices"
-	"strings"
 
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
@@ -16,22 +15,13 @@ import (
 //
 // The log, the other members and the operators know that session and its connection as ID$user:NAME. So it needs no other state.
 
-// userMark stands between those two parts. No client may have it in its ID.
-const userMark = "$user:"
-
-// presentedID returns the client ID that the device of a session has sent. The patterns of an ACL need it.
-func presentedID(sessionID string) string {
-	clientID, _, _ := strings.Cut(sessionID, userMark)
-	return clientID
-}
-
 // chooseSession gives a new connection the ID of its session.
 func (h *host) chooseSession(c *conn) {
 	login, common := c.link.Login().User, h.registry().Session(c.clientID)
 	if c.line != nil || c.terms.isNamedByHost || (common != nil && h.hasUsed(login, common)) {
 		return
 	}
-	ownID := c.clientID + userMark + cmp.Or(h.nameOf(login), login)
+	ownID := c.clientID + mqttlog.UserMark + cmp.Or(h.nameOf(login), login)
 	own := h.registry().Session(ownID)
 	switch {
 	case hasWaitingMessages(own):
@@ -40,7 +30,7 @@ func (h *host) chooseSession(c *conn) {
 		if own != nil || h.byID[ownID] != nil {
 			c.clientID = ownID
 		}
-	case !h.mayReadSession(c, common) && h.canQueueFor(c, ownID):
+	case !h.mayReadBacklog(c, common) && h.canQueueFor(c, ownID):
 		h.log(slog.LevelWarn, "MQTT client gets a session of its own, because messages wait for another user with its client ID",
 			"client", c.clientID, "user", login, "owner", common.Owner, "session", ownID)
 		c.clientID = ownID
@@ -48,17 +38,7 @@ func (h *host) chooseSession(c *conn) {
 }
 
 // hasWaitingMessages reports whether messages would end with a session, which may be nil.
-func hasWaitingMessages(s *machine.MQTTSession) bool {
-	if s == nil {
-		return false
-	}
-	for _, g := range s.SoleGroups() {
-		if g.Messages() > 0 {
-			return true
-		}
-	}
-	return s.Messages() > 0
-}
+func hasWaitingMessages(s *machine.MQTTSession) bool { return s != nil && s.Backlog() > 0 }
 
 // nameOf returns the user of a login, or "" for an anonymous one.
 func (h *host) nameOf(login string) string {
@@ -76,23 +56,26 @@ func (h *host) hasUsed(login string, s *machine.MQTTSession) bool {
 	})
 }
 
-// mayReadSession reports whether a connection may read all that the filters of a session queue. An import or a renamed user can
-// leave a session without a known owner. A right to any of its topics then suffices, or its device would never get those messages.
-func (h *host) mayReadSession(c *conn, s *machine.MQTTSession) bool {
+// mayReadBacklog reports whether a connection may read some of the messages that wait in a session, and each one that the owner
+// may still read. The filters do not matter, because they may be wider than the rights of any user.
+func (h *host) mayReadBacklog(c *conn, s *machine.MQTTSession) (readsSome bool) {
+	for subject, group := range s.BacklogSubjects() {
+		if c.link.MayReceive(subject, group, "") {
+			readsSome = true
+		} else if h.mayOwnerRead(s, subject) {
+			return false
+		}
+	}
+	return readsSome
+}
+
+// mayOwnerRead reports whether a session has an owner who may read a subject. An import can leave it without one.
+func (h *host) mayOwnerRead(s *machine.MQTTSession, subject string) bool {
 	users := h.users()
-	hasOwner := h.nameOf(s.Owner) != "" && (users == nil || !users.Lacks(s.Owner))
-	if len(s.Subscriptions) == 0 {
-		return !hasOwner
+	if s.Owner == "" || users == nil {
+		return s.Owner != ""
 	}
-	readsSome, readsAll := false, true
-	for _, sub := range s.Subscriptions {
-		some, all := c.link.MayRead(sub.Pattern, sub.Group)
-		// The filter may be wider than the rights of its user. Equal rights then cover its queue.
-		isEqual := some && sub.Rights != "" && users != nil && users.Rights(c.link.Login().User, c.clientID, sub.Pattern) == sub.Rights
-		readsSome = readsSome || some
-		readsAll = readsAll && (all || isEqual)
-	}
-	return readsSome && (readsAll || !hasOwner)
+	return !users.Lacks(s.Owner) && users.Rights(s.Owner, s.ClientID, subject).Permit(subject)
 }
 
 // canQueueFor reports whether each leader would queue the right messages for a session with that ID. A leader of 1.1 would fill the

@@ -6,15 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
-	"holdfast/internal/mqtt/topictree"
 )
-
-func (c *client) MayRead(pattern, _ string) (some, all bool) {
-	some = pattern != c.rig.forbidden
-	return some, some && (c.rig.forbidden == "" || !topictree.Overlap(pattern, c.rig.forbidden))
-}
 
 func (testUsers) NameOf(login string) string { return strings.TrimSuffix(login, ".2") }
 
@@ -80,6 +75,72 @@ func TestAUserWithAClaimContinuesTheSession(t *testing.T) {
 		r := withWaitingMessage(t, c.users, c.owner, "t/#")
 		r.user, r.forbidden = c.user, c.forbidden
 		expect(t, name+" resumes", r.dial(packet.Login{Version: packet.V5, ClientID: "c"}, expiresAfter(60)).received[0].SessionPresent, true)
+	}
+}
+
+func TestAnotherUserNeedsTheRightToEachMessageThatTheOwnerMayStillRead(t *testing.T) {
+	for name, c := range map[string]struct {
+		users     testUsers // after the publishes
+		forbidden string
+		resumes   bool
+	}{
+		"a filter wider than its rights":  {forbidden: "t.c", resumes: true},
+		"a message of the owner alone":    {forbidden: "t.b"},
+		"a message that neither may read": {users: testUsers{restricted: "old", denied: "t.b"}, forbidden: "t.b", resumes: true},
+		"an owner with another message":   {users: testUsers{restricted: "old", denied: "t.a"}, forbidden: "t.b"},
+		"an owner without rights":         {users: testUsers{restricted: "old", denied: ">"}, forbidden: "t.b", resumes: true},
+		"a removed owner":                 {users: testUsers{deleted: "old"}, forbidden: "t.b", resumes: true},
+	} {
+		for _, filter := range []string{"t/#", "$share/g/t/#"} {
+			r := withWaitingMessage(t, testUsers{}, "old", filter)
+			r.connect("p", nil).send(publishPacket("t/b", "2", 1, nil))
+			r.reloadUsers(c.users)
+			r.user, r.forbidden = "new", c.forbidden
+			ack := r.dial(packet.Login{Version: packet.V5, ClientID: "c"}, expiresAfter(60)).received[0]
+			expect(t, "the resumption of "+filter+" with "+name, ack.SessionPresent, c.resumes)
+		}
+	}
+}
+
+func TestAUserWhoMayReadNoMessageIsNoHeir(t *testing.T) {
+	r := withWaitingMessage(t, testUsers{}, "old", "t/#")
+	r.reloadUsers(testUsers{deleted: "old"})
+	r.user, r.forbidden = "stranger", "t.a"
+	r.connect("c", nil).leave()
+	r.user, r.forbidden = "new", ""
+	r.connect("c", expiresAfter(60)).expect("t/a=1")
+}
+
+// usersWithPattern have rights that depend on the client ID, as with %c in an ACL.
+type usersWithPattern struct{ testUsers }
+
+func (usersWithPattern) Rights(_, clientID, _ string) (rights mqttlog.Rights) {
+	return rights.Deny("secret." + clientID)
+}
+
+func TestAStrangerGetsNoSessionThatALeaderOfAnOlderLevelWouldFillWrongly(t *testing.T) {
+	const before = feature.OwnSessions - 1
+	for name, c := range map[string]struct {
+		level            byte
+		users            Users
+		hasPeers, hasOwn bool
+		expiry           uint32
+	}{
+		"in a mixed cluster":  {level: before, users: usersWithPattern{}, hasPeers: true, expiry: 60},
+		"after the finalize":  {level: feature.OwnSessions, users: usersWithPattern{}, hasPeers: true, expiry: 60, hasOwn: true},
+		"on a lone node":      {level: before, users: usersWithPattern{}, expiry: 60, hasOwn: true},
+		"without persistence": {level: before, users: usersWithPattern{}, hasPeers: true, hasOwn: true},
+		"without a pattern":   {level: before, users: testUsers{}, hasPeers: true, expiry: 60, hasOwn: true},
+	} {
+		r := newRigAt(t, c.level)
+		r.broker.Users = func() Users { return c.users }
+		r.user = "owner"
+		r.connect("c", expiresAfter(60)).listen("t/a", 1).leave()
+		r.connect("p", nil).send(publishPacket("t/a", "1", 1, nil))
+		r.broker.host.hasPeers = c.hasPeers
+		r.user, r.forbidden = "stranger", "t.a"
+		r.dial(packet.Login{Version: packet.V5, ClientID: "c"}, expiresAfter(c.expiry))
+		expect(t, "a session of its own "+name, r.broker.host.byID["c$user:stranger"] != nil, c.hasOwn)
 	}
 }
 

@@ -53,13 +53,6 @@ func (f *fileLogin) MaySubscribe(pattern, _ string) bool {
 	return !IsReservedPattern(pattern, f.rights.Load().files.Internal)
 }
 
-func (f *fileLogin) MayRead(pattern, group string, _ func(string) bool) (some, all bool) {
-	if !f.MaySubscribe(pattern, group) {
-		return false, false
-	}
-	return f.rights.Load().grants.MayRead(pattern)
-}
-
 // IsReservedPattern is IsInternal for a filter. One below $SYS may cover Mosquitto's part.
 func IsReservedPattern(pattern string, further []string) bool {
 	return !strings.HasPrefix(pattern, "$SYS") && IsInternal(pattern, further)

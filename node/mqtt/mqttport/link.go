@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
 	"holdfast/node/mqtt/broker/device"
 	"holdfast/node/nats/natsprivate"
@@ -35,7 +34,6 @@ type record interface {
 	Resolve(subject string) (mapped string, allowed bool)
 	IsResponse(mapped string) bool
 	MaySubscribe(pattern, group string) bool
-	MayRead(pattern, group string, isHidden func(denied string) bool) (some, all bool)
 	MayReceive(subject, group, reply string) bool
 	IsRestricted() bool
 	Limits() (payloadBytes, subscriptions int)
@@ -123,11 +121,6 @@ func (l *link) MaySubscribe(pattern, group string) bool {
 		l.grants = append(l.grants, g)
 	}
 	return true
-}
-
-func (l *link) MayRead(pattern, group string) (some, all bool) {
-	isHidden := func(denied string) bool { return natsmap.IsWild(pattern) && natsmap.IsHidden(denied) }
-	return l.record.MayRead(pattern, group, isHidden)
 }
 
 // checkSubscriptions ends the link if it has lost a subscription. MQTT has no other way to report that to a device.

@@ -314,23 +314,6 @@ func (r Record) MaySubscribe(pattern, queue string) bool {
 	return r.mayRead(pattern, queue, true)
 }
 
-// MayRead reports whether the user may subscribe to a pattern, and whether no denial then withholds a message. It ignores
-// the denials of subjects that the caller would not deliver anyway.
-func (r Record) MayRead(pattern, queue string, isHidden func(denied string) bool) (some, all bool) {
-	if !r.MaySubscribe(pattern, queue) {
-		return false, false
-	}
-	c := reflect.NewAt(layout().client, r.client)
-	defer readLock(c)()
-	for _, denial := range open(c, "darray").Seq2() {
-		denied, group := text(denial, "subject"), text(denial, "queue")
-		if (group == "" || server.SubjectsCollide(group, queue)) && server.SubjectsCollide(denied, pattern) && !isHidden(denied) {
-			return true, false
-		}
-	}
-	return true, true
-}
-
 // MayReceive checks the permission for a message. With allow_responses, it lets the user publish to a reply subject.
 func (r Record) MayReceive(subject, queue, reply string) bool {
 	r.mutex().Lock()

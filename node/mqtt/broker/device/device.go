@@ -32,8 +32,6 @@ type Link interface {
 	// MaySubscribe reports whether the user may subscribe to a NATS pattern. A last token > does not need its parent.
 	// Group is the name of a shared subscription, or "".
 	MaySubscribe(pattern, group string) bool
-	// MayRead reports whether the user may get some of the messages of such a subscription, and whether it may get all.
-	MayRead(pattern, group string) (some, all bool)
 	// MayReceive reports whether the user may get a message now. It lets the user respond to a reply subject that is
 	// not "", if the user's permissions allow responses.
 	MayReceive(subject, group, reply string) bool
