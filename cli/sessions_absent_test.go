@@ -68,6 +68,24 @@ func TestAnAbsentWorkerWithQoS2IsNamed(t *testing.T) {
 	s.awaitNoFinding()
 }
 
+func TestMessagesThatANewUserLeavesBehindAreNamedUntilItMayReadThem(t *testing.T) {
+	t.Parallel()
+	const users = "authorization { users: [{user: old, password: p}, {user: new, password: p, permissions: {subscribe: {deny: %s}}}] }\n"
+	s := startLoneDeviceSite(t, fmt.Sprintf(users, "t.cmd"))
+	valve := mqttclient.Options{ID: "valve", Persistent: true}
+	s.connect("old", valve).Subscribes(1, "t/#").Leaves()
+	s.connect("old", mqttclient.Options{ID: "plant"}).Publishes(1, "t/cmd", "open")
+	s.connect("new", valve).Leaves()
+	s.awaitOnly("mqtt_left_messages", `"valve"`, `"valve$user:new"`, "1 waiting message")
+	s.Description.Include = fmt.Sprintf(users, "t.secret")
+	s.cluster.Configure()
+	if err := s.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	s.connect("new", valve).Gets("t/cmd open")
+	s.awaitNoFinding()
+}
+
 func TestAReloadOfTheUsersReachesQueuesAndWills(t *testing.T) {
 	t.Parallel()
 	const users = "authorization { users: [{user: plant, password: p}, %s] }\n"

@@ -94,6 +94,7 @@ var FindingKinds = []FindingKind{
 	{"refused_device", "a refused message holds an MQTT client up"},                                     // only from sites of 1.1 or earlier
 	{"wrong_wildcard", "a stream stays empty, because its subject has a wildcard of MQTT"},
 	{"will_lose_messages", "a consumer will lose unread messages"},
+	{"mqtt_left_messages", "messages wait in an MQTT session whose client ID another user has taken"},
 	{"mqtt_stranded_messages", "an absent MQTT client holds messages of a shared subscription"},
 	{"mqtt_queue_filling", "the queue of an absent MQTT client is more than half full"},
 	{"disk_filling", "a disk will be full soon"},

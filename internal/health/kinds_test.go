@@ -51,6 +51,7 @@ var remedyTests = map[string][2]string{
 	"mqtt_slow_subscriber":   {"cli/slowsubscriber_test.go", `"mqtt_slow_subscriber"`},
 	"mqtt_shared_client_id":  {"cli/causes_test.go", `"mqtt_shared_client_id"`},
 	"mqtt_failed_logins":     {"test/mosquitto/files_test.go", `"mqtt_failed_logins"`},
+	"mqtt_left_messages":     {"cli/sessions_absent_test.go", `"mqtt_left_messages"`},
 	"mqtt_stranded_messages": {"cli/sessions_absent_test.go", `"mqtt_stranded_messages"`},
 	"mqtt_queue_filling":     {devices, `"mqtt_queue_filling"`},
 	"disk_filling":           {"node/filling_test.go", "findings.DiskFilling"},

@@ -21,6 +21,7 @@ const titles = {
   refused_device: "MQTT clients are held up",
   wrong_wildcard: "A stream's subject has a wildcard of MQTT",
   will_lose_messages: "Unread messages will be lost",
+  mqtt_left_messages: "MQTT messages wait for another user of a client ID",
   mqtt_stranded_messages: "Absent MQTT clients hold messages of shared subscriptions",
   mqtt_queue_filling: "Queues of absent MQTT clients are filling up",
   disk_filling: "A disk is filling up",

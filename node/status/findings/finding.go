@@ -34,6 +34,7 @@ const (
 	MQTTRefused      = "mqtt_refused"
 	MQTTFailedLogins = "mqtt_failed_logins"
 	MQTTQueueFilling = "mqtt_queue_filling"
+	MQTTLeftBehind   = "mqtt_left_messages"
 	MQTTStranded     = "mqtt_stranded_messages"
 )
 

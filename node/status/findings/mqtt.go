@@ -114,10 +114,11 @@ type MQTTQueue struct {
 type MQTT struct {
 	Account string
 	// HasOthers is true if another account has MQTT sessions too, so that a command must name this one.
-	HasOthers bool
-	Losses    []MQTTLoss
-	Filling   []MQTTQueue // more than half full
-	Stranded  []MQTTQueue // with the messages that they keep from the other members of a shared subscription
+	HasOthers  bool
+	Losses     []MQTTLoss
+	Filling    []MQTTQueue // more than half full
+	Stranded   []MQTTQueue // with the messages that they keep from the other members of a shared subscription
+	LeftBehind []MQTTLeftQueue
 	// LongestAbsent has a few sessions, the longest absent first. The account's administrators see its findings, so none is of
 	// another account.
 	LongestAbsent []MQTTQueue
@@ -168,6 +169,9 @@ func (m *MQTT) observe(add report) {
 			add(m.lossFinding(left[:end]), 0)
 		}
 		left = left[end:]
+	}
+	if len(m.LeftBehind) > 0 {
+		add(m.leftBehindFinding(), 0)
 	}
 	if len(m.Stranded) > 0 {
 		add(m.strandedFinding(), 0)

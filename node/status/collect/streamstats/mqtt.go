@@ -89,6 +89,7 @@ func (reader *mqttReader) steps(m *machine.Machine) iter.Seq[struct{}] {
 			}
 			for s := range r.EachSession() {
 				readSession(found, s, at)
+				readStranger(found, s, at)
 				rankAbsence(found, s, at)
 				if !goesOn() {
 					return
@@ -115,6 +116,20 @@ func readSession(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	if stranded := s.StrandedShared(); stranded > 0 {
 		found.Stranded = append(found.Stranded, absentQueue(s, stranded, at))
 	}
+}
+
+// readStranger notes the messages that a session did not get, if it is that of a stranger.
+func readStranger(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
+	clientID := mqttlog.PresentedID(s.ClientID)
+	if clientID == s.ClientID {
+		return
+	}
+	common := s.Registry().Session(clientID)
+	if common == nil || common.Connected || common.User == s.User || common.Backlog() == 0 {
+		return
+	}
+	stranger := findings.MQTTClient{Account: found.Account, Client: s.ClientID, User: s.User}
+	found.LeftBehind = append(found.LeftBehind, findings.MQTTLeftQueue{MQTTQueue: absentQueue(common, common.Backlog(), at), Stranger: stranger})
 }
 
 func readGroup(found *findings.MQTT, g *machine.MQTTGroup, at Moment) {
