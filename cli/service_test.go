@@ -71,6 +71,9 @@ func TestABackupUsesTheRecipientsOfTheService(t *testing.T) {
 	unit.ConfigFile = writeFile(t, "broken.toml", "backup_recipients_file = ")
 	expect(t, "backup --file other "+monitor, exitFailed, "--plain")
 	expect(t, "backup --file other --plain "+monitor, 0)
+
+	unit.ConfigFile = "absent.toml" // as for a node whose file lies elsewhere
+	expect(t, "backup --file leak "+monitor, exitFailed, "it was started with backup_recipients_file", "--config")
 }
 
 // A node that was started by hand with the service's file may have its store in the working directory.

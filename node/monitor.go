@@ -58,8 +58,11 @@ func (n *Node) addRoutes(monitor *monitor.Monitor) {
 		n.journal.AddAbout(events.BackupDeleted, "", d.Name, d.String())
 	}))
 	var backups http.Handler = sender
-	if n.keys.Current != nil {
-		backups = backup.RequireConsent(backups)
+	switch {
+	case n.keys.Current != nil:
+		backups = backup.RequireConsent(backups, "its store is encrypted")
+	case n.config.BackupRecipientsFile != "": // the command may have read another configuration, or none
+		backups = backup.RequireConsent(backups, "it was started with backup_recipients_file")
 	}
 	monitor.HandleForOperator("GET "+backup.Path, backups)
 	monitor.HandleForOperator("POST "+backup.Path, backups)

@@ -22,16 +22,16 @@ import (
 // program age decrypts it too. The command encrypts it, after it has checked each block.
 const ageMagic = "age-encryption.org/"
 
-// PlainPath is Path with the consent that a node with an encrypted store asks for: the response is
+// PlainPath is Path with the consent that a node with an encrypted store or with recipients asks for: the response is
 // not encrypted, and the reader either encrypts it or wants it so.
 const PlainPath = Path + "?plain=true"
 
-// RequireConsent makes a handler refuse every request but that for PlainPath.
-func RequireConsent(handler http.Handler) http.Handler {
+// RequireConsent makes a handler refuse every request but that for PlainPath. The reason is a clause about the node.
+func RequireConsent(handler http.Handler, reason string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("plain") != "true" {
-			http.Error(w, "its store is encrypted, and the backup would not be: encrypt the backup with --recipient, --recipients-file "+
-				"or backup_recipients_file, or ask for a readable one with --plain (GET "+PlainPath+")", http.StatusForbidden)
+			http.Error(w, reason+", and the backup would not be encrypted: encrypt it with --recipient, --recipients-file "+
+				"or a --config that has backup_recipients_file, or ask for a readable one with --plain (GET "+PlainPath+")", http.StatusForbidden)
 			return
 		}
 		handler.ServeHTTP(w, r)
