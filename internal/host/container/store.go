@@ -22,6 +22,7 @@ const storeName = "holdfast"
 //
 //   - An existing store wins, also if it is not writable. Two stores are an error.
 //   - A new store goes to the location if that is a writable mount, and otherwise to unit.StateDirectory.
+//   - A mount that the node cannot enter may hide a store. That is an error, unless there is a store elsewhere.
 func ChooseStore(location string) (store, warning string, err error) {
 	return chooseStore(location, mountAt)
 }
@@ -31,6 +32,7 @@ type mount uint8
 
 const (
 	notMounted mount = iota
+	closed           // the node cannot look inside
 	unwritable
 	writable
 )
@@ -56,7 +58,10 @@ func chooseStore(location string, mountAt func(dir string) mount) (store, warnin
 	unused := fmt.Sprintf("the data is in %s, and not in %s, so each new container needs the same volume at %s",
 		unit.StateDirectory, location, filepath.Dir(unit.StateDirectory))
 	switch state := mountAt(location); {
-	case state == unwritable:
+	case state == closed && len(stores) == 0:
+		return "", "", fmt.Errorf("uid %d cannot enter %s, which may have the store; run `chown -R %[1]d DIRECTORY` on the host, or do not mount it",
+			os.Geteuid(), location)
+	case state == closed || state == unwritable:
 		warning = fmt.Sprintf("%s; to make %s writable, mount it without :ro, and run `chown -R %d DIRECTORY` on the host; only a new store goes there",
 			unused, location, os.Geteuid())
 	case state == writable && len(stores) == 0:
@@ -79,7 +84,9 @@ func mountAt(dir string) mount {
 	switch {
 	case point == "/" || point == own || mounts.IsInMemory(dir):
 		return notMounted
-	case unix.Access(existing, unix.W_OK|unix.X_OK) != nil:
+	case unix.Access(existing, unix.X_OK) != nil:
+		return closed
+	case unix.Access(existing, unix.W_OK) != nil:
 		return unwritable
 	}
 	return writable

@@ -44,6 +44,8 @@ func TestTheStoreIsWhereTheDataIsOrWhereItLasts(t *testing.T) {
 		"a store that is not writable":  {usual + "/current", "", unwritable, usual, ""},
 		"an edited location":            {usual + "/current", "/data", writable, usual, ""},
 		"the location /var/lib":         {own + "/current", "/var/lib", notMounted, own, ""},
+		"a closed mount":                {"", "", closed, "", "may have the store"},
+		"a closed mount and a store":    {own + "/current", "", closed, own, "chown -R"},
 		"two stores":                    {own + "/current " + usual + "/current", "", writable, "", "both"},
 	} {
 		t.Run(name, func(t *testing.T) {
