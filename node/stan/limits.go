@@ -97,8 +97,8 @@ func LimitWarning(m *machine.Machine, account string, settings *stanmap.Settings
 		}
 		count++
 		if count == 1 {
-			warning = fmt.Sprintf("a lower limit in [stan] is not applied to the channel %q, because it would remove stored messages; "+
-				"correct the limit and restart, or remove them with `nats stream edit %s -- %s`",
+			warning = fmt.Sprintf("a lower limit in [stan] is not applied to the channel %q, because it would remove stored messages, now or before they would expire; "+
+				"correct the limit and restart, or apply it with `nats stream edit %s -- %s`",
 				channel.Name, strings.Join(waiting, " "), shell.Quote(m.StreamOf(channel.Stream).Name()))
 		}
 	}
