@@ -30,7 +30,7 @@ func TestAnUpgradeSaysWhichRightsItTakes(t *testing.T) {
 	}{
 		{permissions: `publish: "orders.>"`},
 		{permissions: `publish: {deny: "pay.>"}`, want: `the users ["app"] lose`},
-		{permissions: `subscribe: {deny: "secret/#"}`, want: `now denies ["secret.>" "secret"]`},
+		{permissions: `subscribe: {deny: "secret/#"}`, want: `now also denies ["secret.>" "secret"]`},
 		{permissions: `subscribe: {allow: "sensors.>", deny: "#"}`, want: `which the user "app" is allowed`, needsConsent: true},
 		{tables: "[stan]\n", want: `[stan.channels."pay.out"]`, needsConsent: true},
 		{tables: "[stan.channels.'pay.>']\n"},

@@ -108,5 +108,5 @@ func (t *topology) shortAckWarning(rule string) string {
 		return ""
 	}
 	return fmt.Sprintf("an ack can reach a consumer of the same name in a linked cluster, because %s covers only acks without the domain; "+
-		"add the same subject with %q before the stream's name, and reload; or set js_ack_fc_v2 in feature_flags, and restart", rule, t.domain+".*.")
+		"add the same subject with %q before the stream's name, and reload; or accept that risk with `js_ack_fc_v2: false` in feature_flags, and restart", rule, t.domain+".*.")
 }

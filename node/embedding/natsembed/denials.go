@@ -71,7 +71,7 @@ func topicHarms(member, user string, p *server.SubjectPermission) (harms []forec
 		if len(meant) == 0 {
 			continue
 		}
-		const effect = "%s: the denial %q of nats.include had no effect, and now denies %q"
+		const effect = "%s: the denial %q of nats.include now also denies %q"
 		isVoided := func(allowed string) bool { return server.SubjectMatchesFilter(allowed, meant[0]) }
 		if isVoided(">") || slices.ContainsFunc(p.Allow, isVoided) {
 			harms = append(harms, forecast.NewHarm(forecast.CutsOffClients, effect+", which the user %q is allowed; remove that denial, or pass --allow-loss",
