@@ -73,6 +73,7 @@ func TestTheLastUserGoesOnlyWithConsent(t *testing.T) {
 			e.start()
 			equal(t, "a stranger after a start", e.admits(), false)
 			e.awaitLockAlarm(true)
+			expect(t, "health -c "+e.file, exitFailed, "admits nobody")
 			e.refuses(lastUserGone)
 
 			e.write("nats.conf", files.with)
@@ -105,6 +106,23 @@ func TestASiteThatWasAlwaysOpenStaysOpen(t *testing.T) {
 		e.write("nats.conf", "")
 		e.restart()
 		equal(t, "a stranger after "+include, e.admits(), true)
+	}
+}
+
+func TestARestrictedGuestDoesNotMakeASiteOpen(t *testing.T) {
+	t.Parallel()
+	for _, include := range []string{
+		"authorization { users [{user: a, password: b}, {user: guest, permissions: {publish: pub}}] }\nno_auth_user: guest\n",
+		"accounts { A { jetstream: enabled, users [{user: a, password: b}] }, G { users [{user: guest}] } }\nno_auth_user: guest\n",
+	} {
+		e := newEdited(t)
+		e.configure(everywhere)
+		e.write("nats.conf", include)
+		e.start()
+		e.write("nats.conf", "")
+		e.refuses(lastUserGone)
+		e.restart()
+		equal(t, "a stranger after "+include, e.admits(), false)
 	}
 }
 

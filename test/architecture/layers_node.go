@@ -98,7 +98,7 @@ var nodeLayers = map[string]layer{
 	"node/status/collect/history":     {imports: []string{"node/status/collect/workmeter", "node/status/findings", "node/status/journal"}},
 	"node/status/collect/workmeter":   {imports: []string{"node/serving/frontend", "node/machine"}},
 	"node/status/monitor": {imports: []string{
-		"internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mosquitto/database", "node/status/events",
+		"internal/health", "internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mosquitto/database", "node/status/events",
 		"internal/host/container", "internal/host/ports", "internal/host/shell", "node/process/impact", "internal/forecast", "mesh", "node/status/internal/peeruid", "node/status/nodestatus", "node/serving/definition", "node/serving/streamcheck"}},
 	"node/status/internal/metrics": {imports: []string{
 		"internal/mqtt/bridge", "node/serving/ratelimit",

@@ -56,9 +56,22 @@ func (in *included) guard(cfg *config.Config) Guard {
 	case in.isNATSClosed:
 		g.HasUsers = areGuarded(in.mosquitto.Listeners)
 	default:
-		g.HasUsers = opts.NoAuthUser == ""
+		g.HasUsers = !in.hasUnrestrictedGuest()
 	}
 	return g
+}
+
+// hasUnrestrictedGuest reports whether no_auth_user has all rights, and no other account than the system's has users.
+func (in *included) hasUnrestrictedGuest() bool {
+	users := in.options.Users
+	at := slices.IndexFunc(users, func(u *server.User) bool { return u.Username == in.options.NoAuthUser })
+	if at < 0 {
+		return in.options.NoAuthUser != ""
+	}
+	isApart := func(u *server.User) bool {
+		return u.Account != nil && u.Account != users[at].Account && u.Account.Name != in.systemAccount()
+	}
+	return users[at].Permissions == nil && !slices.ContainsFunc(users, isApart)
 }
 
 // areGuarded reports whether a listener of Mosquitto demands a login, and no other gives all topics to strangers.

@@ -8,9 +8,11 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/host/ports"
 	"holdfast/node/status/nodestatus"
 )
@@ -92,6 +94,10 @@ func (m *Monitor) serveHealth(w http.ResponseWriter, r *http.Request) {
 			reason = StatusFor(r, status).Waiting
 		}
 		http.Error(w, "not serving: "+reason, http.StatusServiceUnavailable)
+		return
+	}
+	if slices.ContainsFunc(status.Problems, func(p health.Problem) bool { return p.Kind == health.NoUsers }) {
+		http.Error(w, "not serving: the node has lost its last user, and admits nobody; `holdfast status` has the remedy", http.StatusServiceUnavailable)
 		return
 	}
 	fmt.Fprintln(w, "ok")
