@@ -175,7 +175,7 @@ func TestStoreAboveItsLimitServesReadsAndDeletes(t *testing.T) {
 			n.start(t)
 			c.waitReady(t)
 			streams.wantReadable(n)
-			streams.purge(n, "Q") // this is not enough
+			streams.purge(n, "Q")                                       // this is not enough
 			_, err := newClient(t, n).js.Publish(t.Context(), "P", nil) // the empty Q is a small writer
 			wantNoRoom(t, err)
 			n.kill(t)
