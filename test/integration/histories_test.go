@@ -122,6 +122,7 @@ func TestRestoreAsksWhichHistoryAfterADrill(t *testing.T) {
 			wantWords(t, fresh.command(t, 1, "restore", "--dir", backups), "--backup 000002-chain2", "--backup 000001-chain1")
 			must(t, os.CopyFS(archive, os.DirFS(n.path("archive")))) // as if the power failed before it got anything else
 			n.wipe(t)
+			check(t, "the original is called undone", strings.Contains(n.command(t, 1, "restore", "--dir", backups), "undone"), false)
 			must(t, os.Rename(n.path("old"), n.store()))
 			site.startFormed(t).wantStatusText(t, "if you have undone a restore drill", true)
 			later := t.TempDir()

@@ -60,7 +60,9 @@ func (d *Dir) rivalsOf(newest *Stored, prefers Prefers) (rivals []string) {
 		isDescribed[r.chain] = true
 		choice := describeChoice(r, m)
 		// The old stores may have returned by accident, so an undone restore is a choice too.
-		if m.History.Origin == own.Origin && prefers(own.End.lineage(), m.History.End.lineage()) {
+		// A restore raises the epoch, so a lower epoch belongs to the history before it.
+		kept, left := own.End.lineage(), m.History.End.lineage()
+		if m.History.Origin == own.Origin && left.Epoch >= kept.Epoch && prefers(kept, left) {
 			choice += ", from a restore that was undone"
 		}
 		rivals = append(rivals, choice)
