@@ -228,7 +228,8 @@ func (c *channels) remove(state *channelState, limit time.Duration) {
 	c.batcher.Builder().StanExpire(channel.Name, limit)
 	c.batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(*machine.Result) {
 		state.expiring = false
-		if c.expiring--; channel.Deleted() && limit > 0 {
+		c.expiring--
+		if channel.Deleted() && limit > 0 {
 			c.Logger.Info("NATS Streaming channel deleted after inactivity", "channel", channel.Name, "max_inactivity", limit)
 		}
 	})}, nil)

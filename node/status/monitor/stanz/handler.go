@@ -67,7 +67,8 @@ func (p *pages) handler(build page) http.HandlerFunc {
 		var missing string
 		var err error
 		query := parseQuery(r.URL.Query())
-		if query.isPublic = !monitor.IsOperator(r); query.isPublic && query.client != "" {
+		query.isPublic = !monitor.IsOperator(r)
+		if query.isPublic && query.client != "" {
 			http.Error(w, hiddenDetails, http.StatusForbidden)
 			return
 		}
