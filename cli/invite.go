@@ -167,7 +167,7 @@ func (f *inviteFlags) invite(out io.Writer, table config.Site, file string) erro
 	}
 	for _, c := range table.Collect {
 		if len(c.Filter) == 0 {
-			fmt.Fprintf(out, "note: the site may write any subject into %s, and only the header %s tells its messages from others; a filter prevents that\n", c.Into, sitelink.SiteHeader)
+			fmt.Fprintf(out, "note: the site may write any subject into %s, and only the header Holdfast-Site tells its messages from others; a filter prevents that\n", c.Into)
 		}
 	}
 	f.printInvitation(out, apply)

@@ -45,7 +45,7 @@ func messagesOf(t *testing.T, js jetstream.JetStream, name string) func() string
 			if err != nil {
 				return err.Error()
 			}
-			all = append(all, m.Subject+"="+string(m.Data)+strings.Join(append([]string{""}, m.Header.Values(sitelink.SiteHeader)...), "@"))
+			all = append(all, m.Subject+"="+string(m.Data)+strings.Join(append([]string{""}, m.Header.Values("Holdfast-Site")...), "@"))
 		}
 		slices.Sort(all)
 		return fmt.Sprint(all)
@@ -166,7 +166,7 @@ func (f *invitedFleet) testExistingSite(t *testing.T) {
 	awaitText(t, f.south.status, "need a restart")
 	f.south.restart("COMMANDS", "OBJ_firmware")
 	f.atSouth = f.south.connect("admin")
-	forged := nats.Header{sitelink.SiteHeader: {"north"}, "holdfast-site": {"north"}, "Kept": {"yes"}}
+	forged := nats.Header{"Holdfast-Site": {"north"}, "holdfast-site": {"north"}, "Kept": {"yes"}}
 	sure(f.atSouth.js.PublishMsg(t.Context(), &nats.Msg{Subject: "readings.south.t", Header: forged, Data: []byte("south-late")}))
 	awaitText(t, messagesOf(t, f.office.js, "ALL"), "[readings.north.t=2@north readings.south.t=south-early@south readings.south.t=south-late@south]")
 	header := sure(sure(f.office.js.Stream(t.Context(), "ALL")).GetLastMsgForSubject(t.Context(), "readings.south.t")).Header

@@ -49,6 +49,34 @@ func (c *collectedStream) deliver(seq uint64, subject, header, payload string) {
 	c.send(config.DeliverSubject, reply, strings.ReplaceAll(header, "|", wire.CRLF), payload)
 }
 
+// collectedStart begins the header of a message that deliver has sent for the site north.
+var collectedStart = fmt.Sprintf("NATS/1.0|Holdfast-Site: north|Holdfast-Time: %d|", start/int64(time.Millisecond))
+
+func TestACollectedMessageHasTheTimeOfItsFirstCluster(t *testing.T) {
+	f := newFixture(t)
+	north := f.siteStream("north", "R")
+	f.createStream(server.StreamConfig{Name: "ALL", Sources: []*server.StreamSource{north.source()}})
+	f.wait(time.Hour) // an outage
+	north.connect("one")
+	const kept = "NATS/1.0|Holdfast-Site: north|Holdfast-Time: 1234|"
+	for i, test := range []struct{ name, sent, stored string }{
+		{"no header", "", collectedStart},
+		{"a device's reading", "NATS/1.0|Nmqtt-Pub:1||", collectedStart},
+		{"the site is a hub", "NATS/1.0|Holdfast-Site: shop|Holdfast-Time: 1234||", kept + "*Holdfast-Site: shop|"},
+		{"the site is a hub of 1.1 above another hub", "NATS/1.0|Holdfast-Site-Holdfast-Time: 1234||", kept + "**Holdfast-Time: 1234|"},
+		{"a time that is no number", "NATS/1.0|Holdfast-Time: noon|Holdfast-Time: 5||", collectedStart},
+		{"another spelling", "NATS/1.0|holdfast-time: 5||", collectedStart + "*holdfast-time: 5|"},
+	} {
+		seq := uint64(i + 1)
+		north.deliver(seq, "r", test.sent, "x")
+		f.run()
+		got, _, _ := strings.Cut(f.header("ALL", seq), server.JSStreamSource)
+		if want := strings.NewReplacer("|", wire.CRLF, "*", "Holdfast-Site-").Replace(test.stored); got != want {
+			t.Errorf("%s: the hub stores %q, want %q", test.name, got, want)
+		}
+	}
+}
+
 func TestNoHeaderOfACollectedMessageActs(t *testing.T) {
 	f := newFixture(t)
 	north := f.siteStream("north", "R")
@@ -75,7 +103,7 @@ func TestNoHeaderOfACollectedMessageActs(t *testing.T) {
 		f.run()
 		want += fmt.Sprintf(" %d:r=x", seq+1)
 		f.wantStored("ALL", want)
-		lines := strings.NewReplacer("|", wire.CRLF, "*", "Holdfast-Site-").Replace("NATS/1.0|Holdfast-Site: north|" + test.stored)
+		lines := strings.NewReplacer("|", wire.CRLF, "*", "Holdfast-Site-").Replace(collectedStart + test.stored)
 		got, source, _ := strings.Cut(f.header("ALL", seq+1), server.JSStreamSource)
 		if got != lines || !strings.HasSuffix(source, " > > r\r\n\r\n") {
 			t.Errorf("%q is stored as %q", test.sent, f.header("ALL", seq+1))

@@ -162,12 +162,9 @@ func withField(header []byte, name string, value []byte) []byte {
 }
 
 // StoredQoS returns the QoS for a message of another cluster's stream. It is 2 unless a broker or a gateway has written the field:
-// a server without a broker voids nothing, but NATS clients put a space before each value. A hub puts a prefix before the name.
-func StoredQoS(header []byte, prefix string) byte {
+// a server without a broker voids nothing, but NATS clients put a space before each value.
+func StoredQoS(header []byte) byte {
 	value, _ := bytes.CutPrefix(header, []byte(blockStart))
-	if prefix != "" {
-		value = natsheader.Value(header, prefix+fieldQoS)
-	}
 	if len(value) > 0 && (value[0] == '0' || value[0] == '1') {
 		return value[0] - '0'
 	}

@@ -8,12 +8,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-const (
-	// DefaultDomain is the JetStream domain of a hub that names none.
-	DefaultDomain = "hub"
-	// SiteHeader names the site from which the hub has collected a message.
-	SiteHeader = "Holdfast-Site"
-)
+// DefaultDomain is the JetStream domain of a hub that names none.
+const DefaultDomain = "hub"
 
 // reservedNames are tokens that have a meaning of their own after $JS.
 var reservedNames = []string{"API", "ACK", "FC", "SNAPSHOT", "EVENT", "S", "M", "holdfast-stan"}

@@ -9,7 +9,6 @@ import (
 	natsheader "holdfast/internal/header"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
-	"holdfast/internal/sites/sitelink"
 	"holdfast/node/machine"
 	"holdfast/node/serving/frontend"
 )
@@ -30,7 +29,7 @@ func (f *fetcher) awaitsBroker() bool {
 }
 
 // fedPublishOf returns nil unless MQTT clients get a message. It has the subject under which it is stored, and the origin's date.
-func (f *fetcher) fedPublishOf(m machine.Message, date int64) *fedPublish {
+func (f *fetcher) fedPublishOf(m machine.Message, qos byte, date int64) *fedPublish {
 	historyEnd, feeds := f.stream.FeedsFrom(f.name)
 	if !feeds || f.awaitsBroker() {
 		return nil
@@ -41,7 +40,7 @@ func (f *fetcher) fedPublishOf(m machine.Message, date int64) *fedPublish {
 	}
 	p := &fedPublish{Message: m, command: mqttlog.Command{Kind: mqttlog.Publish, Flags: mqttlog.Fed | mqttlog.Live}}
 	c := &p.command
-	c.QoS = natsmap.StoredQoS(m.Header, f.fieldPrefix())
+	c.QoS = qos
 	if historyEnd != 0 {
 		c.Flags |= mqttlog.EndsHistory
 		c.ClientID = f.name
@@ -74,12 +73,22 @@ func (f *fetcher) fedPublishOf(m machine.Message, date int64) *fedPublish {
 	return p
 }
 
+// qosOf returns the QoS with which MQTT clients get a message that the origin has stored with that header.
+func (f *fetcher) qosOf(header []byte) byte {
+	if f.site != nil { // it runs Holdfast, which writes the field behind others in some messages
+		if qos, fromDevice := natsmap.QoS(header); fromDevice {
+			return qos
+		}
+	}
+	return natsmap.StoredQoS(header)
+}
+
 // fieldPrefix returns what wire.AppendCollected has put before the names of the system's fields.
 func (f *fetcher) fieldPrefix() string {
 	if f.site == nil {
 		return ""
 	}
-	return sitelink.SiteHeader + "-"
+	return natsheader.CollectedPrefix
 }
 
 func (f *fetcher) isForDevices(m *machine.Message) bool {

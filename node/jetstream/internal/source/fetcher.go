@@ -131,7 +131,9 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	if f.name == "" {
 		*o = f.set.publisher.CopySchedule(*o, target, header)
 	}
-	fed := f.fedPublishOf(machine.Message{Subject: target, Header: header, Payload: payload}, o.Stamp)
+	qos := f.qosOf(header) // a collected header no longer has it
+	header = f.collectedHeader(header, payload, o.Stamp)
+	fed := f.fedPublishOf(machine.Message{Subject: target, Header: header, Payload: payload}, qos, o.Stamp)
 	header = f.takenHeader(o, subject, f.withWaited(header, o.Stamp))
 	var total *counter.Total
 	if f.stream.Config().AllowMsgCounter && f.name != "" {

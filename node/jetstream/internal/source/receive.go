@@ -245,15 +245,14 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 		f.schedule()
 		return
 	}
-	header, admitted := f.admit(subject, m.Header, m.Payload)
-	if !admitted {
+	if !f.admit(subject) {
 		return
 	}
 	r.consumerSeq, r.streamSeq, r.countedSeq = a.ConsumerSeq, a.StreamSeq, a.StreamSeq
 	f.lag = max(pending, 1) - 1
 	f.clearStall()
 	from := machine.Origin{Seq: a.StreamSeq, Stamp: a.Timestamp, Pending: pending}
-	f.proposeFrom(&from, string(subject), header, m.Payload)
+	f.proposeFrom(&from, string(subject), m.Header, m.Payload)
 	f.clock.hasBacklog = pending > 0
 }
 

@@ -85,23 +85,33 @@ func (f *fetcher) dailyLimit() int64 {
 	return sitelink.DailyLimit(f.stream.Config().Metadata, f.site.name)
 }
 
-// admit returns the header to store for a delivery. It refuses a subject that the hub does not collect from the site.
-// The fetcher then stays before that message, because its ack would let the site drop it.
-func (f *fetcher) admit(subject, header, payload []byte) (marked []byte, ok bool) {
+// admit refuses a subject that the hub does not collect from the site. The fetcher then stays before that message,
+// because its ack would let the site drop it.
+func (f *fetcher) admit(subject []byte) bool {
 	if f.site == nil {
-		return header, true
+		return true
 	}
 	link := sitelink.Copy{Site: f.site.name, Stream: f.source.Name}
 	if !isCollected(string(subject), f.stream.Config().Metadata[link.FilterKey()]) {
 		f.err = f.setupFailed(fmt.Errorf("site %s sends the subject %.100q, which the hub does not collect from it; give the site its current invitation", link.Site, subject))
 		f.retryRemote()
-		return nil, false
+		return false
 	}
-	marked = wire.AppendCollected(nil, header, link.Site, strings.HasPrefix(link.Stream, bucketPrefix), len(payload) == 0)
+	return true
+}
+
+// collectedHeader returns the header of a message as a hub stores it. The date is the origin's.
+func (f *fetcher) collectedHeader(header, payload []byte, date int64) []byte {
+	if f.site == nil {
+		return header
+	}
+	marked := wire.AppendCollected(nil, header, wire.Collected{
+		Site: f.site.name, Date: date, OfBucket: strings.HasPrefix(f.source.Name, bucketPrefix), IsEmpty: len(payload) == 0,
+	})
 	if f.stream.Config().AllowMsgCounter { // the hub computes the step from the value in the payload
 		marked = wire.AppendLine(marked, server.JSMessageIncr, "0")
 	}
-	return append(marked, wire.CRLF...), true
+	return append(marked, wire.CRLF...)
 }
 
 // isCollected reports whether a stream can store a subject, and whether the value of a FilterKey covers it.

@@ -16,7 +16,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	natsheader "holdfast/internal/header"
-	"holdfast/internal/sites/sitelink"
 )
 
 // probeTimeout finds a wedge, and says nothing about speed.
@@ -139,7 +138,7 @@ func FuzzHeadersAgainstNATS(f *testing.F) {
 		if delivered := WithLine(stored, server.JSStream, "S"); !p.isPlain(t, delivered) {
 			t.Errorf("%q is delivered as %q, which the server traces", block, delivered)
 		}
-		collected := append(AppendCollected(nil, block, "north", false, true), CRLF...)
+		collected := append(AppendCollected(nil, block, Collected{Site: "north", IsEmpty: true}), CRLF...)
 		if !p.isPlain(t, collected) || p.expectsOtherStream(t, collected) {
 			t.Errorf("%q is collected as %q, which acts at the server", block, collected)
 		}
@@ -178,7 +177,7 @@ func checkCollected(t *testing.T, block []byte) {
 	}
 	for name, values := range theirs {
 		lower := strings.ToLower(name)
-		forged := lower == "holdfast-site" && (name != sitelink.SiteHeader || !slices.Equal(values, []string{"north"}))
+		forged := lower == "holdfast-site" && (name != natsheader.Site || !slices.Equal(values, []string{"north"}))
 		if forged || strings.HasPrefix(lower, "nats-") || lower == "status" || lower == "traceparent" {
 			t.Errorf("%q has the field %s", block, name)
 		}
