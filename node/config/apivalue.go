@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/host/timetext"
+	"holdfast/internal/units"
 	"holdfast/node/serving/definition"
 )
 
@@ -120,7 +121,7 @@ func (d *decoder) apiNumber(path string, value any, target reflect.Value) {
 		text = strconv.FormatFloat(float, 'f', -1, 64)
 	}
 	if match := sizePattern.FindStringSubmatch(text); match != nil && match[2]+match[3] != "" && definition.IsSize(key) {
-		text = scaled(match[1], 1<<(10*strings.Index("bkmgt", match[2]+match[3]))).String()
+		text = units.Scaled(match[1], 1<<(10*strings.Index("bkmgt", match[2]+match[3]))).String()
 	}
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && target.CanInt() && !target.OverflowInt(n) {
 		target.SetInt(n)
@@ -133,14 +134,6 @@ func (d *decoder) apiNumber(path string, value any, target reflect.Value) {
 	} else {
 		d.complain(path, "%s = %s: must be a whole number", key, shown(value))
 	}
-}
-
-// scaled multiplies a decimal number, such as 1.5, by a unit. It rounds up, because zero means no limit.
-func scaled(decimal string, unit int64) *big.Int {
-	whole, fraction, _ := strings.Cut(decimal, ".")
-	product, _ := new(big.Int).SetString("-"+whole+fraction, 10)
-	divisor, _ := new(big.Int).SetString("1"+strings.Repeat("0", len(fraction)), 10)
-	return product.Neg(product.Div(product.Mul(product, big.NewInt(unit)), divisor))
 }
 
 // date refuses a local time, which members in different zones would read differently.

@@ -2,21 +2,11 @@ package config
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
-	"strings"
 	"time"
 
+	"holdfast/internal/units"
 	"holdfast/node/serving/definition"
-)
-
-var (
-	durationPart = regexp.MustCompile(`(\d*\.?\d+)\s*(\pL+)\s*`)
-	// longUnits are the units that time.ParseDuration lacks. "M" is none, because it may mean months.
-	longUnits = map[string]time.Duration{
-		"sec": time.Second, "second": time.Second, "min": time.Minute, "minute": time.Minute, "hour": time.Hour,
-		"d": day, "day": day, "w": 7 * day, "week": 7 * day, "y": 365 * day, "year": 365 * day,
-	}
 )
 
 const day = 24 * time.Hour
@@ -31,13 +21,7 @@ func ParseDuration(text string) (time.Duration, error) { return parseDuration(te
 // parseDuration reads every duration of a file. An error has the value and the remedy, and follows "KEY = ".
 func parseDuration(value any) (time.Duration, error) {
 	text := trimBlanks(fmt.Sprint(value))
-	duration, err := time.ParseDuration(durationPart.ReplaceAllStringFunc(text, func(part string) string {
-		match := durationPart.FindStringSubmatch(part)
-		if unit, ok := longUnits[strings.TrimSuffix(strings.ToLower(match[2]), "s")]; ok {
-			return scaled(match[1], int64(unit)).String() + "ns"
-		}
-		return match[1] + match[2]
-	}))
+	duration, err := units.ParseDuration(text)
 	if err == nil {
 		return duration, nil
 	}

@@ -17,7 +17,7 @@ import (
 // The metadata keys that turn a feature on. JetStream takes any other key as plain text, so a misspelt
 // key leaves the feature off in silence.
 var (
-	streamFeatures   = []string{machine.AtomicGroupKey, machine.FollowDeletesKey, mqttlog.FeedKey, losscause.IntendedKey}
+	streamFeatures   = []string{machine.AtomicGroupKey, machine.FollowDeletesKey, mqttlog.FeedKey, machine.ExpectEveryKey, machine.ExpectExceptKey, losscause.IntendedKey}
 	consumerFeatures = []string{machine.OrderedByKey, machine.DeadLetterKey, machine.AckInPublishKey, losscause.IntendedKey, nakdelay.Key}
 )
 

@@ -20,7 +20,7 @@ type Limits = normalize.Limits
 func NormalizeStream(requested *server.StreamConfig, limits Limits, pedantic bool) (*server.StreamConfig, *server.ApiError) {
 	config, err := normalize.Stream(requested, limits, pedantic)
 	if err == nil {
-		err = cmp.Or(checkFollowDeletes(config), checkFeed(config))
+		err = cmp.Or(checkFollowDeletes(config), checkSubjectList(config, mqttlog.FeedKey, "commands.> settings.>"), checkExpectation(config))
 	}
 	if err != nil {
 		return nil, err
@@ -40,12 +40,12 @@ func checkFollowDeletes(config *server.StreamConfig) *server.ApiError {
 	return nil
 }
 
-func checkFeed(config *server.StreamConfig) *server.ApiError {
-	for subject := range strings.FieldsSeq(config.Metadata[mqttlog.FeedKey]) {
+// checkSubjectList checks a value of the metadata that has subjects with spaces between them.
+func checkSubjectList(config *server.StreamConfig, key, example string) *server.ApiError {
+	for subject := range strings.FieldsSeq(config.Metadata[key]) {
 		isMistaken := strings.ContainsAny(subject, "#,") || strings.Contains(subject, "/+") || subject == "true" || subject == "false"
 		if isMistaken || !server.IsValidSubject(subject) {
-			return validate.InvalidStream(`metadata %s: %.100q is no subject; write subjects with spaces between them, as in "commands.> settings.>"`,
-				mqttlog.FeedKey, subject)
+			return validate.InvalidStream(`metadata %s: %.100q is no subject; write subjects with spaces between them, as in %q`, key, subject, example)
 		}
 	}
 	return nil

@@ -74,6 +74,7 @@ var coreLayers = map[string]layer{
 	"internal/host/timetext":      {},
 	"internal/host/usertext":      {pure: true, external: []string{"golang.org/x/text/encoding/unicode", "golang.org/x/text/transform"}},
 	"internal/host/atomicfile":    {},
+	"internal/units":              {pure: true},
 	"internal/tomltext":           {pure: true},
 	memoryHolders:                 {pure: true},
 	bufferCaps:                    {pure: true},

@@ -17,7 +17,7 @@ var machineLayers = map[string]layer{
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
 		machinePart + "gaps", machinePart + "ledger", machinePart + "declaredloss", machinePart + "consumerloss", machinePart + "declared", machinePart + "keyorder",
-		"internal/mqtt/mqttlog", "internal/mqtt/natsmap", machinePart + "mqtt",
+		"internal/mqtt/mqttlog", "internal/mqtt/natsmap", machinePart + "mqtt", "internal/units",
 		machinePart + "calendar", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stan/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{

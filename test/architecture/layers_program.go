@@ -4,7 +4,7 @@ package architecture
 var programLayers = map[string]layer{
 	"node/nats/bus": {imports: []string{"internal/header", "internal/mqtt/natsmap", "node/nats/natsprivate", "internal/reserved", "node/serving/rights"}},
 	"node/config": {imports: []string{
-		"internal/forecast", "internal/host/container", "internal/host/usertext",
+		"internal/forecast", "internal/host/container", "internal/host/usertext", "internal/units",
 		"internal/mqtt/bridge/bridgeconf", "internal/mqtt/bridge/bridgedial", "internal/mqtt/natsmap", "internal/nakdelay",
 		"internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/host/beacon", "internal/natsfile", "internal/host/mounts", "internal/host/ports", "internal/host/timetext", "internal/host/sitepath", "internal/tomltext", "node/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/host/bitrot": {},
