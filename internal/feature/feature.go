@@ -107,6 +107,7 @@ const (
 // Level 12 came with release 2.0.
 const (
 	WholeObjects  = 12 // command: the description of an object whose chunks are missing replaces no stored one
+	Senders       = 12 // command: a stream drops a publisher's claims to a sender or a time, and may record the verified sender
 	Erasures      = 12 // checkpoint and frame: compaction rewrites the entry of a message whose delete asks for an erasure
 	OwnSessions   = 12 // command: every leader logs the rights of the MQTT session ID$user:NAME as those of the client ID
 	ScopedReplies = 12 // delivery: the acks of a cluster with a domain and a link name that domain

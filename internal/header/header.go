@@ -4,7 +4,7 @@
 //	Name: value\r\n
 //	\r\n
 //
-// The parser accepts any bytes and does not allocate. Its results alias the block. It skips the
+// The Scanner accepts any bytes and does not allocate. Its results alias the block. It skips the
 // first line, ignores lines without a colon, and compares names exactly, as the NATS server does.
 // It reads past an empty line, and it accepts a last line without a line ending.
 //

@@ -14,3 +14,7 @@ const ServerInbox = "$SYS._INBOX_."
 
 // Link reports whether the name of a leaf connection's other end is that of a node's own link.
 func Link(serverName string) bool { return strings.HasPrefix(serverName, LinkPrefix) }
+
+// SendersPrefix and a pattern form a subscription that gets no messages. It makes every member name the senders of the
+// publishes on that pattern. So a change of a stream waits for the members, as it does for the stream's subjects.
+const SendersPrefix = "$HOLDFAST.senders."

@@ -17,7 +17,10 @@ import (
 // The metadata keys that turn a feature on. JetStream takes any other key as plain text, so a misspelt
 // key leaves the feature off in silence.
 var (
-	streamFeatures   = []string{machine.AtomicGroupKey, machine.FollowDeletesKey, mqttlog.FeedKey, machine.ExpectEveryKey, machine.ExpectExceptKey, losscause.IntendedKey}
+	streamFeatures = []string{
+		machine.AtomicGroupKey, machine.FollowDeletesKey, mqttlog.FeedKey, machine.ExpectEveryKey, machine.ExpectExceptKey,
+		machine.RecordSenderKey, losscause.IntendedKey,
+	}
 	consumerFeatures = []string{machine.OrderedByKey, machine.DeadLetterKey, machine.AckInPublishKey, losscause.IntendedKey, nakdelay.Key}
 )
 

@@ -27,6 +27,7 @@ func (d *Door) Applied(index uint64, results *machine.Results) {
 		d.publisher.DateCorrected()
 		d.consumers.DateCorrected(d.options.Node.Now())
 	}
+	d.publisher.FollowLevel()
 	d.env.Batcher.Applied(index, results)
 	d.outbox.Flush() // now, so that later reads wait for the messages
 	d.letters.Flush()

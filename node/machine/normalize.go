@@ -20,7 +20,8 @@ type Limits = normalize.Limits
 func NormalizeStream(requested *server.StreamConfig, limits Limits, pedantic bool) (*server.StreamConfig, *server.ApiError) {
 	config, err := normalize.Stream(requested, limits, pedantic)
 	if err == nil {
-		err = cmp.Or(checkFollowDeletes(config), checkSubjectList(config, mqttlog.FeedKey, "commands.> settings.>"), checkExpectation(config))
+		err = cmp.Or(checkFollowDeletes(config), checkSubjectList(config, mqttlog.FeedKey, "commands.> settings.>"), checkExpectation(config),
+			checkRecordSender(config))
 	}
 	if err != nil {
 		return nil, err

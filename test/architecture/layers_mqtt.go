@@ -45,7 +45,7 @@ var mqttLayers = map[string]layer{
 		"internal/mosquitto/conf", "node/mqtt/mosquittoimport",
 	}},
 	"node/mqtt/internal/bridging": {pure: true, external: []string{handedLogger}, imports: []string{
-		"internal/host/shell", "internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mqtt/natsmap",
+		"internal/header", "internal/host/shell", "internal/mqtt/bridge", "internal/mqtt/mqttlog", "internal/mqtt/natsmap",
 		"internal/mqtt/packet", "internal/mqtt/topictree", "node/machine", "node/mqtt/broker/device", "node/serving/frontend",
 	}},
 	"node/mqtt/conversion": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{

@@ -133,6 +133,18 @@ func TestTheExtensionsWorkAsTheManualSays(t *testing.T) {
 	l.enter("nats stream info DEPOSITS --json | jq -c '[.state.messages]'", "[1]")
 }
 
+func TestAStreamRecordsItsSendersAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	l := newLaptop(t)
+	l.enter(`echo 'authorization { user: anna, password: pw }' >nats.conf; echo 'nats.include = "nats.conf"' >holdfast.toml`)
+	l.serve("holdfast run -c holdfast.toml --store data")
+	out := l.enter("export NATS_USER=anna NATS_PASSWORD=pw\n"+recipe(t, "../develop/extensions.md", "holdfast.record_sender"), "Holdfast-Sender: anna")
+	if strings.Contains(out, "boss") {
+		t.Errorf("the stream has kept the publisher's claim:\n%s", out)
+	}
+}
+
 func TestAnAlarmRunsACommandAsTheManualSays(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()

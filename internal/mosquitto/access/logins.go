@@ -61,6 +61,11 @@ func (l *Listener) Identify(claim Claim) (who Identity, err error) {
 	return who, err
 }
 
+// Verifies reports whether the user of an admitted device is more than its claim. A listener without passwords takes any name.
+func (l *Listener) Verifies(who Identity) bool {
+	return who.User != "" && (who.Hash != nil || l.takesUsersFromCertificates())
+}
+
 func (l *Listener) findUser(claim Claim) (user string, hash *passwords.Hash, err error) {
 	stored, isListed := l.users[claim.User]
 	switch {

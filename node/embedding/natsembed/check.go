@@ -88,6 +88,7 @@ func check(cfg *config.Config) *included {
 		in.checkFleet(cfg)
 	}
 	in.checkDefinitions(cfg)
+	in.warnOfUnnamedSenders(cfg)
 	in.resolveBridges(cfg.Bridges(), cfg.Complain)
 	checkPidFile(cfg, in.options.PidFile)
 	warnOfForeignAddresses(cfg)

@@ -17,7 +17,7 @@ func (ls *Links) newDevicePort(opts Options) *mqttport.Port {
 	return mqttport.New(mqttport.Options{
 		Service: opts.DeviceService, Inputs: opts.DeviceInputs, Serve: opts.ServeDevices, Wake: opts.WakeLoop,
 		MachineName: machineName, Inspect: ls.inspectForDevices, LinksClusters: ls.LinksClusters, Version: opts.Version, Logger: opts.Logger,
-		RateLimits: opts.RateLimits, ReturnMemory: host.ReturnMemory,
+		RateLimits: opts.RateLimits, UserOf: ls.senderName, ReturnMemory: host.ReturnMemory,
 		Describe: func(account string) mqttport.Account {
 			return mqttport.Account{Group: ls.ways.group(account), LinkCluster: leafCluster(ls.cluster, account)}
 		},

@@ -32,6 +32,7 @@ type included struct {
 	logins   AccountsDigest
 	// userNames has the name of each [[user]] with a password, by its logins.
 	userNames map[string]string
+	keyNames  map[string]string // the same for those with an nkey
 	// restricted is by account.
 	restricted map[string]restricted
 	files      fingerprint

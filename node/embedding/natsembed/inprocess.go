@@ -101,6 +101,7 @@ func (s *Server) followUsers(in *included) {
 	s.log.inboxes.follow(in)
 	s.links.deviceUsers.CompareAndSwap(nil, newDeviceUsers(in, nil)) // a reload has set them before
 	s.userNames.Store(new(in.userNames))
+	s.links.followSenders(in)
 }
 
 // UserOf returns the user to which a login belongs. They differ for a [[user]] whose password was changed.

@@ -71,6 +71,7 @@ type Links struct {
 	logger   *slog.Logger
 
 	deviceUsers atomic.Pointer[DeviceUsers]
+	senderNames atomic.Pointer[map[string]string] // of each [[user]], by its logins and its nkey
 
 	defaultName bool // the NATS cluster has the default name, with or without a suffix; see names.go
 
@@ -104,6 +105,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	}
 	in.logMosquitto(cfg, opts.Logger)
 	ls := &Links{included: in, cluster: cfg.Cluster.Name, logger: opts.Logger, open: map[*accountLink]bool{}}
+	ls.followSenders(in)
 	ls.router = newRouter(cfg, opts)
 	ls.throttle = &throttle{limits: opts.RateLimits, stopped: ls.router.done, senders: map[uint64]*sender{}}
 	ls.devices = ls.newDevicePort(opts)
@@ -189,6 +191,7 @@ func (ls *Links) linkOptions(l *accountLink, opts Options) bus.Options {
 		Local:       l.layout.local,
 		MaxUnread:   opts.MaxUnreadBytes,
 		Refuse:      jetstream.RefuseBusy[bus.Message],
+		UserOf:      ls.senderName,
 		Logger:      logger,
 	}
 }

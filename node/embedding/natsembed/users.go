@@ -34,7 +34,7 @@ func (in *included) addUsers(cfg *config.Config, complain complainer) {
 	}
 	accounts := in.accountsOfUsers(cfg, complain)
 	peers := in.peersOfUsers(cfg, accounts)
-	in.userNames = map[string]string{}
+	in.userNames, in.keyNames = map[string]string{}, map[string]string{}
 	var logins []*server.User
 	var keys []*server.NkeyUser
 	for i, name := range accounts {
@@ -58,6 +58,7 @@ func (in *included) addUsers(cfg *config.Config, complain complainer) {
 			complain(path+".nkey", "%s has a user with the nkey of user %s too; remove one", cfg.NATS.Include, u.Name)
 		case u.NKey != "":
 			keys = append(keys, &server.NkeyUser{Nkey: u.NKey, Permissions: permissions, Account: in.declared(name)})
+			in.keyNames[u.NKey] = u.Name
 		default:
 			for _, login := range names {
 				hash := cmp.Or(u.PreviousPasswordHash, u.PasswordHash)

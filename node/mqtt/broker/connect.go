@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 
+	natsheader "holdfast/internal/header"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
@@ -167,6 +168,9 @@ func (h *host) willOf(c *conn, will *packet.Will) (*mqttlog.Will, *packet.Error)
 	}
 	w := &mqttlog.Will{Subject: subject, Payload: will.Payload, QoS: will.QoS, Retain: will.Retain && mayRetain(subject, will.Payload)}
 	w.Header = h.withOrigin(headerOf(w.QoS, w.Retain, will.Properties), subject)
+	if h.Machine.GuardsSenders() { // a stream may begin to record senders before the will is due
+		w.Header = natsheader.WithToken(w.Header, c.sender().Token())
+	}
 	if len(w.Header)+len(w.Payload) > c.link.Login().MaxPacketBytes {
 		return nil, &packet.Error{Reason: packet.PacketTooLarge, Text: "the will with its properties is larger than max_payload"}
 	}

@@ -67,6 +67,7 @@ func (l *leader) publish(c *mqttlog.Command, m *frontend.Message) {
 		return
 	}
 	stream := l.chooseCopies(c, m)
+	m = l.withRecordedSender(m, stream)
 	if cause, detail := l.admit(c, m, stream); cause != 0 {
 		l.refusePublish(c, cause, detail)
 		return

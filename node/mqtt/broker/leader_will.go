@@ -53,6 +53,7 @@ func (l *leader) publishWill(s *machine.MQTTSession) {
 	c.Flags = mqttlog.WithWill | flagsOfPublish(w.Retain) | l.qos0Flag(w.Subject)
 	m := &frontend.Message{Subject: []byte(w.Subject), Header: w.Header, Payload: w.Payload}
 	stream := l.chooseCopies(c, m)
+	m = l.withRecordedSender(m, stream)
 	l.makeRoom(frontend.CopiesSize(c, m) + len(s.ClientID) + len(s.User) + maxDetailBytes + 2*frontend.CommandOverhead)
 
 	lost := l.admitWill(c, m, stream)

@@ -161,7 +161,11 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 	p.Retain = p.Retain && mayRetain(subject, p.Payload)
 	m := &device.Message{Subject: subject, Payload: p.Payload, Logged: p.QoS > 0}
 	m.Header = h.withOrigin(headerOf(p.QoS, p.Retain, p.Properties), subject)
-	if len(m.Header)+len(m.Payload) > c.link.Login().MaxPacketBytes {
+	logged := m
+	if p.QoS > 0 {
+		logged = h.withSenderToken(c, m)
+	}
+	if len(logged.Header)+len(m.Payload) > c.link.Login().MaxPacketBytes {
 		h.violate(c, packet.PacketTooLarge, "a message with its properties is larger than max_payload")
 		return
 	}
@@ -187,7 +191,7 @@ func (h *host) publish(c *conn, p *packet.Packet, cost int) {
 	switch {
 	case p.QoS > 0:
 		r.done = false
-		h.logPublish(c, p, m, h.qos0Flag(subject))
+		h.logPublish(c, p, logged, h.qos0Flag(subject))
 		if isBirth {
 			h.beginBirth(c, c.pipeline.next(), headerOf(0, p.Retain, p.Properties), p.Payload)
 			h.markOrder(c, c.birth.message)

@@ -44,7 +44,7 @@ func (h *host) publishForBridge(c *conn, p *packet.Packet, m *device.Message, fl
 		r.done = true
 		r.publish.message = &device.Message{Subject: m.Subject, Header: m.Header, Payload: m.Payload}
 	} else {
-		h.logPublish(c, p, m, flags)
+		h.logPublish(c, p, h.withSenderToken(c, m), flags)
 	}
 	h.publishes++
 	h.push(c, r)

@@ -82,7 +82,11 @@ func (l *link) logInByFiles(e *entrance, files *Files, connect *packet.Login) er
 		return errFull
 	}
 	terms.System = l.meter
-	err = l.enter(f, files.Account, connect, device.Login{User: f.name, MaxInFlight: files.Limits.InFlight, File: terms})
+	login := device.Login{User: f.name, MaxInFlight: files.Limits.InFlight, File: terms}
+	if rules.Verifies(who) {
+		login.VerifiedUser = f.name
+	}
+	err = l.enter(f, files.Account, connect, login)
 	if err != nil {
 		return err
 	}

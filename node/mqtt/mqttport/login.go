@@ -110,8 +110,13 @@ func (l *link) logIn(p *packet.Packet, webSocket *natsprivate.WebSocket, opts *s
 		return err
 	}
 	who := record.Identity()
+	verified := record.VerifiedLogin()
+	if userOf := l.port.opts.UserOf; userOf != nil {
+		verified = userOf(verified)
+	}
 	return l.enter(record, who.Account, p.Login, device.Login{
-		User: who.User, MaxPacketBytes: int(opts.MaxPayload), MaxInFlight: int(opts.MQTT.MaxAckPending), RejectsQoS2: l.qos2.RejectsPublish,
+		User: who.User, VerifiedUser: verified,
+		MaxPacketBytes: int(opts.MaxPayload), MaxInFlight: int(opts.MQTT.MaxAckPending), RejectsQoS2: l.qos2.RejectsPublish,
 	})
 }
 

@@ -201,6 +201,7 @@ func (is *injectors) borrow(from *link) (injector *natsprivate.Injector) {
 		is.mu.Unlock()
 	}
 	from.record.ActThrough(injector)
+	injector.Vouch(from.Login().VerifiedUser, from.knownID())
 	return injector
 }
 

@@ -38,6 +38,8 @@ type Options struct {
 	Describe func(account string) Account
 	// Inspect shows the messages of that account to a function from now on, as natsprivate.Inspect does. It may be repeated.
 	Inspect func(account string, inspect Inspector)
+	// UserOf is bus.Options.UserOf.
+	UserOf func(login string) string
 	// LinksClusters reports whether the node can be linked to other NATS clusters.
 	LinksClusters func() bool
 	// RateLimits apply to the devices. Nil stands for none.

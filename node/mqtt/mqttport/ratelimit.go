@@ -72,6 +72,16 @@ func (l *link) AssignID(clientID string) {
 	l.throttle.client.Store(nil)
 }
 
+// knownID returns the client ID that the device has sent, or else the one that it was assigned.
+func (l *link) knownID() string {
+	if l.clientID != "" {
+		return l.clientID
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.throttle.assignedID
+}
+
 // rateClient returns nil if no limit can apply.
 func (l *link) rateClient() *ratelimit.Client {
 	t, limits := &l.throttle, l.port.opts.RateLimits

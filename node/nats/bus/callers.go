@@ -117,22 +117,35 @@ func (cs *callers) joinGroups() {
 
 // take is called by the server. While the link has no connection, a restricted command is lost like any other.
 func (cs *callers) take(from natsprivate.Sender) bool {
-	labels := cs.labels.Load()
-	user, nkey := from.Login()
-	label := labels.byNkey[nkey] // first, because a client with an nkey may send any user name
-	if label == nil {
-		label = labels.byUser[user]
-	}
+	label := cs.labelOf(from)
 	if label == nil {
 		return false
 	}
 	if !cs.listening.Load() {
 		from.SkipGroups()
 	}
+	cs.route(from, label)
+	return true
+}
+
+// labelOf returns nil unless the sender is a restricted user.
+func (cs *callers) labelOf(from natsprivate.Sender) []byte {
+	labels := cs.labels.Load()
+	if labels == nil {
+		return nil
+	}
+	user, nkey := from.Login()
+	if label := labels.byNkey[nkey]; label != nil { // first, because a client with an nkey may send any user name
+		return label
+	}
+	return labels.byUser[user]
+}
+
+// route passes a command to the connection that takes them, with a label.
+func (cs *callers) route(from natsprivate.Sender, label []byte) {
 	if target := cs.connection.Load().target.Load(); target != nil {
 		from.RouteTo(target, label)
 	}
-	return true
 }
 
 // dropClaims removes the callers that the sender of a command has named itself. Any other message keeps its header, which is data.

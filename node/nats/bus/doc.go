@@ -115,6 +115,7 @@
 // restricted users, from the server's own record of the connection (callers.go). Such a command always enters the cluster at its
 // own server, so it can overtake an earlier publish of its connection to a Central subject. [Link.NameOwner] marks the
 // schedules of these users (schedules.go). A publish may acknowledge a job only if [Link.NameJobSender] has labelled it (jobs.go).
+// A local subscription below [reserved.SendersPrefix] gives the publishes on a pattern a token of their sender (senders.go).
 //
 // # Bounds
 //

@@ -57,6 +57,8 @@ type Options struct {
 	MaxUnread int
 
 	Logger *slog.Logger // default slog.Default()
+	// UserOf returns the name under which a login is recorded as a sender. Any goroutine calls it. Nil keeps the login.
+	UserOf func(login string) string
 }
 
 // Link is the attachment of this process to its embedded NATS server. See the
@@ -77,6 +79,7 @@ type Link struct {
 	answered, missedFences uint64
 
 	callers    callers                            // of the root
+	senders    senders                            // of the root
 	checksAcks func()                             // see OnChecksAcks
 	target     atomic.Pointer[natsprivate.Target] // serverSide, for callers
 	mapped     atomic.Pointer[[]string]           // the sources of the account's mappings
@@ -222,6 +225,7 @@ func (l *Link) bind(host *server.Server) error {
 		return fmt.Errorf("attach to the NATS server: read its limits: %w", err)
 	}
 	l.account = account
+	l.bindSenders(host, account)
 	if err := l.FollowMappings(); err != nil {
 		return fmt.Errorf("attach to the NATS server: read the mappings of account %q: %w", l.options.Account, err)
 	}
@@ -318,6 +322,7 @@ func (l *Link) Leave() {
 // Attach, shut the server down first, after Leave, otherwise it goes on dialling and complains.
 func (l *Link) Close() error {
 	l.Leave()
+	l.bindSenders(nil, nil)
 	if l.dialled.Load() {
 		natsprivate.StopDialling(l.host, l.listener.Addr().String())
 	}

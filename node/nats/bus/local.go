@@ -2,10 +2,12 @@ package bus
 
 import (
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/reserved"
 	"holdfast/node/serving/rights"
 )
 
@@ -180,6 +182,10 @@ func (l *Link) Remotes() []*server.RemoteLeafOpts {
 // if it matches one of Subscribe. Without Options.Local the call has no effect. Otherwise it is like
 // Subscribe, but only a Fence orders it with the link's other output. Owner's goroutine only.
 func (l *Link) SubscribeLocal(subject, queue string) {
+	if pattern, isOrder := strings.CutPrefix(subject, reserved.SendersPrefix); isOrder {
+		l.watchSenders(pattern, true)
+		return
+	}
 	if subject == rights.CheckAcksSubject && l.checksAcks != nil {
 		l.checksAcks()
 	}
@@ -198,6 +204,10 @@ func (l *Link) SubscribeLocal(subject, queue string) {
 // UnsubscribeLocal ends what SubscribeLocal began with the same arguments. Messages that the
 // server has already sent still arrive: a Fence after it tells when they have. Owner's goroutine only.
 func (l *Link) UnsubscribeLocal(subject, queue string) {
+	if pattern, isOrder := strings.CutPrefix(subject, reserved.SendersPrefix); isOrder {
+		l.watchSenders(pattern, false)
+		return
+	}
 	delete(l.locals.wanted, subscription{subject, queue})
 	l.callers.listening.Store(len(l.locals.wanted) > 0)
 	for _, in := range l.locals.intakes {

@@ -182,6 +182,7 @@ func (r *reader) cut() error {
 					continue
 				}
 				op.message.Header = natsmap.CutOrder(op.message.Header) // no stream needs it
+				op.queues = markSender(&op.message, op.queues)
 				op.queues = markOwner(&op.message, op.queues)
 				op.queues = in.markJob(&op.message, op.queues)
 				if !in.admit(&op.message, op.queues) || in.mayBeRouted(&op.message, op.queues, hasRoutes) {

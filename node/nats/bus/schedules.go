@@ -19,13 +19,19 @@ func (l *Link) NameOwner(from natsprivate.Sender, account *server.Account, subje
 // label adds names, each of which ends with a space, to the queue groups of a client's message that the link gets. It reports
 // whether the link gets the message.
 func (l *Link) label(from natsprivate.Sender, account *server.Account, subject, names string) bool {
+	// A label would take a command past the group member that names its caller.
+	return !isCommand(subject) && l.labelAny(from, account, subject, []byte(names))
+}
+
+// labelAny is label for a message that needs no caller.
+func (l *Link) labelAny(from natsprivate.Sender, account *server.Account, subject string, names []byte) bool {
 	connection := l.callers.connection.Load()
-	if connection == nil || isCommand(subject) { // a label would take a command past the group member that names its caller
+	if connection == nil {
 		return false
 	}
 	labelFor := func(c *Link) bool {
 		target := c.target.Load()
-		return target != nil && from.Label(account, subject, target, []byte(names))
+		return target != nil && from.Label(account, subject, target, names)
 	}
 	if labelFor(connection) {
 		return true

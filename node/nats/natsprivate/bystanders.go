@@ -91,9 +91,13 @@ func (m Matches) SkipBystanders(s Sender, subject string) {
 		pattern, queue := namesOf(group[0])
 		return natsmap.IsGroup(queue, natsmap.QueuesGroup) || (natsmap.IsWildSubscription(pattern, queue) && natsmap.IsHidden(subject))
 	}
-	if !slices.ContainsFunc(m.groups, drops) || !s.IsNATSClient() {
-		return
+	if slices.ContainsFunc(m.groups, drops) && s.IsNATSClient() {
+		m.skip(s, drops)
 	}
+}
+
+// skip withholds the message from some queue groups, and from those that an earlier call has skipped.
+func (m Matches) skip(s Sender, drops func(group []unsafe.Pointer) bool) {
 	filter := at[[][]byte](s.client, layout().queues)
 	remaining := slices.Clone(noGroup)
 	for _, group := range m.groups {

@@ -156,7 +156,16 @@ func Intercept(s *server.Server, a *server.Account, subject, queue string, take 
 	intercept(s, a, subject, queue, func(sender Sender, _ string, _ []byte) bool { return take(sender) })
 }
 
-func intercept(s *server.Server, a *server.Account, subject, queue string, take func(sender Sender, subject string, message []byte) bool) {
+// Observe shows each message that matches a pattern to a function, until stop is called. The function runs after an inspector,
+// and has its powers. It must not block. HasInterest counts the observer, so observe only what has a subscriber anyway.
+func Observe(s *server.Server, a *server.Account, pattern string, observe func(from Sender, subject string)) (stop func()) {
+	return intercept(s, a, pattern, "", func(from Sender, subject string, _ []byte) bool {
+		observe(from, subject)
+		return false
+	})
+}
+
+func intercept(s *server.Server, a *server.Account, subject, queue string, take func(sender Sender, subject string, message []byte) bool) (stop func()) {
 	l := layout()
 	owner, sub := reflect.New(l.client), reflect.New(l.subscription)
 	*field[int](owner, "kind") = server.ACCOUNT
@@ -175,10 +184,15 @@ func intercept(s *server.Server, a *server.Account, subject, queue string, take 
 		*at[bool](sender, l.delivered) = take(Sender{sender}, subject, message)
 	}
 
-	defer lock(a)()
-	list := *field[*server.Sublist](a, "sl")
-	reflect.ValueOf(list.Insert).Call([]reflect.Value{sub}) // it fails only for an invalid subject
 	// The server tells each new leaf node of all subscriptions in the list, which it reads under the account's lock. The leaf
 	// node gets a subject that nobody uses.
-	copy(announced, strings.Repeat("_", len(announced)))
+	change := func(method any) {
+		defer lock(a)()
+		copy(announced, subject)
+		list := *field[*server.Sublist](a, "sl")
+		reflect.ValueOf(method).Call([]reflect.Value{reflect.ValueOf(list), sub}) // it fails only for an invalid subject
+		copy(announced, strings.Repeat("_", len(announced)))
+	}
+	change((*server.Sublist).Insert)
+	return func() { change((*server.Sublist).Remove) }
 }

@@ -11,10 +11,12 @@ import (
 
 // IsClientOf reports whether the sender is a client of an account. A service import shows its account the clients of others.
 func (s Sender) IsClientOf(a *server.Account) bool {
-	client := reflect.NewAt(layout().client, s.client)
-	defer readLock(client)()
-	own := *field[*server.Account](client, "acc")
-	return *field[int](client, "kind") == server.CLIENT && own != nil && own.Name == a.Name
+	l := layout()
+	mu := at[sync.RWMutex](s.client, l.mu)
+	mu.RLock()
+	defer mu.RUnlock()
+	own := *at[*server.Account](s.client, deviceFields().account)
+	return *at[int](s.client, l.kind) == server.CLIENT && own != nil && own.Name == a.Name
 }
 
 // IsNATSClient reports whether the sender is a program's own connection. It is false for devices and for other servers.

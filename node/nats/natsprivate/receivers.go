@@ -3,6 +3,7 @@ package natsprivate
 import (
 	"reflect"
 	"slices"
+	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -43,30 +44,31 @@ func ReachesOnlyClients(s *server.Server, a *server.Account, subject string) boo
 // Label is RouteTo for a client's message to which the target subscribes. It returns false for any other message. The target's
 // copy stands for that of its queue group, so no other member of the group gets one. Only an inspector may call it.
 func (s Sender) Label(a *server.Account, subject string, to *Target, label []byte) bool {
-	l := layout()
-	subs := subscriptionsTo(a, subject)
-	own := slices.IndexFunc(subs, func(sub reflect.Value) bool { return open(sub, "client").UnsafePointer() == to.connection })
-	if own < 0 || *at[int](s.client, l.kind) != server.CLIENT {
+	l, m := layout(), Match(a, subject)
+	isOfTarget := func(sub unsafe.Pointer) bool { return *at[unsafe.Pointer](sub, l.owner) == to.connection }
+	isTaken := func(group []unsafe.Pointer) bool { return slices.ContainsFunc(group, isOfTarget) }
+	isInGroup := slices.ContainsFunc(m.groups, isTaken)
+	if *at[int](s.client, l.kind) != server.CLIENT || !(isInGroup || slices.ContainsFunc(m.plain, isOfTarget)) {
 		return false
 	}
 	s.RouteTo(to, label)
-
-	taken := map[string]bool{}
-	for _, sub := range subs[own:] {
-		if queue := text(sub, "queue"); queue != "" && open(sub, "client").UnsafePointer() == to.connection {
-			taken[queue] = true
+	if !isInGroup {
+		return true
+	}
+	for _, group := range m.groups {
+		if _, queue := namesOf(group[0]); isTaken(group) {
 			s.RouteTo(to, []byte(queue+" "))
 		}
 	}
-	if len(taken) == 0 {
-		return true
-	}
-	remaining := slices.Clone(noGroup)
-	for _, sub := range subs {
-		if queue := text(sub, "queue"); queue != "" && !taken[queue] {
-			remaining = append(remaining, []byte(queue))
-		}
-	}
-	*at[[][]byte](s.client, l.queues) = remaining
+	m.skip(s, isTaken)
 	return true
+}
+
+// HasServiceImport reports whether the message also goes to a service of another account.
+func (m Matches) HasServiceImport() bool {
+	l, d := layout(), deviceFields()
+	return slices.ContainsFunc(m.plain, func(sub unsafe.Pointer) bool {
+		owner := *at[unsafe.Pointer](sub, l.owner)
+		return *at[bool](sub, d.isImport) && *at[uint64](owner, l.number) != 0 // only intercept makes a client without a number
+	})
 }

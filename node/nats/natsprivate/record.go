@@ -28,6 +28,8 @@ const (
 
 // deviceLayout has the offsets that each message of a device needs, besides those of clientLayout.
 type deviceLayout struct {
+	issuedName, keyUser, webSocket uintptr // in a client
+
 	generation                                                      uintptr // of a Sublist
 	account, flags, permissions, replies, last, inMessages, inBytes uintptr // in a client
 	host, publicKey, readMessages, stalled                          uintptr // in a client
@@ -52,6 +54,9 @@ var deviceFields = sync.OnceValue(func() (d deviceLayout) {
 	d.inBytes, _ = find(l.client, "inBytes")
 	d.host, _ = find(l.client, "host")
 	d.publicKey, _ = find(l.client, "pubKey")
+	d.issuedName, _ = find(l.client, "nameTag")
+	d.keyUser, _ = find(l.client, "user")
+	d.webSocket, _ = find(l.client, "ws")
 	d.readMessages, _ = find(l.client, "in", "msgs")
 	d.stalled, _ = find(l.client, "in", "tst")
 	d.maxPayload, _ = find(l.client, "mpay")
@@ -98,6 +103,8 @@ type standIn struct {
 	address net.Addr
 	socket  net.Conn // may be nil
 	closed  func()   // may be nil
+
+	verifiedLogin, clientID string // of the device for which an Injector acts
 }
 
 // NetConn lets passwords.CallerAt see that a device has hung up.

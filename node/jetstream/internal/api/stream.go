@@ -87,7 +87,7 @@ func (a *Service) streamConfig(r *call, create bool) (*server.StreamConfig, *ser
 	if apiErr := a.checkSize(r, config); apiErr != nil && (create || a.Account.Stream(config.Name) != nil) {
 		return nil, apiErr
 	}
-	if apiErr := cmp.Or(a.checkSpelling(r, config), a.publisher.CheckAtomicGroup(config)); apiErr != nil {
+	if apiErr := cmp.Or(a.checkSpelling(r, config), a.publisher.CheckAtomicGroup(config), a.Account.CheckSenderLevel(config)); apiErr != nil {
 		return nil, apiErr
 	}
 	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)

@@ -120,7 +120,7 @@ func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *se
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	if apiErr := cmp.Or(bs.Account.CheckNewStream(config), bs.CheckFileStore(config)); apiErr != nil {
+	if apiErr := cmp.Or(bs.Account.CheckNewStream(config), bs.CheckFileStore(config), bs.Account.CheckSenderLevel(config)); apiErr != nil {
 		return nil, apiErr
 	}
 	switch s := bs.Account.Stream(name); {

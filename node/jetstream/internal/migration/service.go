@@ -145,7 +145,7 @@ func (ms *Service) checkAsTheAPI(config *server.StreamConfig) *server.ApiError {
 	if s := ms.Account.Stream(config.Name); s == nil || s.Config().Storage != config.Storage {
 		err = cmp.Or(err, ms.Account.CheckNewStream(config))
 	}
-	return cmp.Or(err, ms.CheckSize(config))
+	return cmp.Or(err, ms.CheckSize(config), ms.Account.CheckSenderLevel(config))
 }
 
 func (ms *Service) inspect(r *request.Request, s *machine.Stream) *server.ApiError {

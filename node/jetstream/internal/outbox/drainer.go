@@ -204,6 +204,7 @@ func (d *Drainer) message(n *machine.Notice) (frontend.Message, bool) {
 	case n.HeadersOnly:
 		m.Header, m.Payload = wire.AppendHeadersOnly(nil, m.Header, len(m.Payload)), nil
 	}
+	m.Header = d.publisher.WithoutOrigin(m.Header) // or the consumer's owner could repeat a message in the name of its sender
 	return frontend.CloneMessage(&frontend.Message{Subject: m.Subject, Header: m.Header, Payload: m.Payload}), true
 }
 

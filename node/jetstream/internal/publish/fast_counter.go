@@ -82,7 +82,7 @@ func (fb *fastBatches) hold(b *fastBatch, one *step) {
 // increments of its counter. The batch is resumed after those.
 func (fb *fastBatches) proposeStep(s *machine.Stream, b *fastBatch, one *step) bool {
 	m := &one.message
-	header, _ := wire.StripAPILevel(fb.publisher.storedHeader(m.Header))
+	header, _ := wire.StripAPILevel(fb.publisher.publishedHeader(s, m))
 	header = withLeastTTL(s, header)
 	subject := b.of.transforms.storedSubject(m.Subject)
 	sum, apiErr := fb.counters.Add(s, subject, header, m.Payload)

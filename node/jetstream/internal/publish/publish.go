@@ -53,7 +53,11 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 	if s.Config().NoAck {
 		reply = nil
 	}
-	header := p.storedHeader(m.Header)
+	header := p.publishedHeader(s, m)
+	if p.isTooLargeWithSender(m, header) {
+		p.reject(reply, m.Header, s, server.NewJSStreamMessageExceedsMaximumError())
+		return
+	}
 	if p.admit(s, m, frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)), reply) {
 		p.addAdmitted(s, m, reply, header)
 	} else {

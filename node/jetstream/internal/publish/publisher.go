@@ -38,6 +38,8 @@ type Publisher struct {
 	subjects map[string]int // number of streams that subscribe to each subject
 	reserved int            // number of subjects that begin with $ or a wildcard
 
+	guardsSenders bool // at the last call of FollowLevel
+
 	recent [2]struct { // see recentPubAck
 		stream machine.Incarnation
 		pubAck []byte

@@ -159,6 +159,10 @@ func (p *Publisher) scheduledMessage(
 		if m, ok = p.Reader.Read(source.Location); !ok {
 			return nil, nil, nil, false
 		}
+		m.Header = p.WithoutOrigin(m.Header) // the source's sender has not asked for this message
+	}
+	if p.Machine.GuardsSenders() { // the schedule may be a copy
+		m.Header = natsheader.WithoutTime(m.Header)
 	}
 	without := []string{"Nats-Schedule", "Nats-Expected-", server.JSMsgId + ":", server.JSMessageTTL + ":", server.JSMsgRollup + ":", wire.JobPrefix}
 	// No device has published the sample. With a device's QoS 0 in its header, no session or bridge would get it.

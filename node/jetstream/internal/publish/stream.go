@@ -3,7 +3,9 @@ package publish
 import (
 	"fmt"
 	"slices"
+	"strings"
 
+	"holdfast/internal/reserved"
 	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/machine"
 )
@@ -121,6 +123,9 @@ func listenSubjects(s *machine.Stream) []string {
 	if config.Mirror != nil {
 		return nil
 	}
+	if s.RecordsSender() {
+		return slices.Concat(senderSubjects(config), config.Subjects) // in this order, no early message lacks its sender
+	}
 	return config.Subjects
 }
 
@@ -161,7 +166,7 @@ func (p *Publisher) subscribe(st *stream, subjects []string) {
 // reservedSubject returns 1 for a subject that could match JetStream's own subjects, such as > or
 // $JS.EVENT.>, and otherwise 0.
 func reservedSubject(subject string) int {
-	if subject != "" && (subject[0] == '$' || subject[0] == '>' || subject[0] == '*') {
+	if subject != "" && (subject[0] == '$' || subject[0] == '>' || subject[0] == '*') && !strings.HasPrefix(subject, reserved.SendersPrefix) {
 		return 1
 	}
 	return 0

@@ -3,7 +3,6 @@ package publish
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 	"holdfast/node/serving/frontend"
 )
@@ -11,7 +10,11 @@ import (
 // PublishVerbatim adds a message for a stream that need not listen on its subject. No transform changes that subject. It
 // is for a message that the stream has held before, and always sends a PubAck.
 func (p *Publisher) PublishVerbatim(s *machine.Stream, m *frontend.Message) {
-	header := p.storedHeader(wire.WithoutJob(m.Header))
+	header := p.publishedHeader(s, WithoutJob(m))
+	if p.isTooLargeWithSender(m, header) {
+		p.refusePublish(m.Reply, s, nil, server.NewJSStreamMessageExceedsMaximumError())
+		return
+	}
 	size := len(header) + len(m.Payload)
 	if !p.Admission.TakeMessageMemory(s, m.Subject, header) {
 		p.Admission.Refused(frontend.OfMemory)

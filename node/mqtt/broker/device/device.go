@@ -73,6 +73,8 @@ type Login struct {
 	Account string // as the state machine knows it
 	User    string // for operators; never a secret
 	Address string // of the device
+	// VerifiedUser is the name that a stream records as the sender. It is "" unless the device has proved who it is.
+	VerifiedUser string
 	// MaxPacketBytes is the largest packet that the port reads.
 	MaxPacketBytes int
 	// MaxSubscriptions is the limit of the user or its account, or 0 for none.

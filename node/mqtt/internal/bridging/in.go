@@ -3,6 +3,7 @@ package bridging
 import (
 	"math"
 
+	natsheader "holdfast/internal/header"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/packet"
@@ -236,11 +237,17 @@ func (in *inbound) translate(p *packet.Packet) (m *device.Message, cause mqttlog
 		return nil, mqttlog.Unstorable, refusal
 	}
 	header := natsmap.WithBridge(in.conn.Header(p, subject), in.line.dialer.mark(), subject)
-	size := len(header) + len(p.Payload)
-	if size > site.MaxPayload() || len(header) > math.MaxUint16 {
+	s := site.account.Match([]byte(subject))
+	senderBytes := 0
+	if s.RecordsSender() {
+		name, _ := mqttlog.BridgeName(in.line.dialer.clientID)
+		senderBytes = natsheader.Sender{Bridge: name}.Bytes()
+	}
+	size := len(header) + senderBytes + len(p.Payload)
+	if size > site.MaxPayload() || len(header)+senderBytes > math.MaxUint16 {
 		return nil, mqttlog.Unstorable, topic + " (larger than max_payload)"
 	}
-	if s := site.account.Match([]byte(subject)); s != nil && neverTakes(s, subject, size) {
+	if s != nil && neverTakes(s, subject, size) {
 		return nil, mqttlog.Unstorable, topic + " (stream " + s.Name() + " is sealed, or takes no message of that size)"
 	}
 	return &device.Message{Subject: subject, Header: header, Payload: p.Payload, Logged: true}, 0, ""
