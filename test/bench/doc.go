@@ -103,7 +103,8 @@
 // a quarter of an hour, unless -changes shortens it.
 //
 // The systems "keyed" and "archived" are Holdfast with an encrypted store, and with an archive beside its store. Name
-// one of them first to see which share of Holdfast's figures it keeps: -only archived,holdfast.
+// one of them first to see which share of Holdfast's figures it keeps: -only archived,holdfast. The system "recording" has
+// one more stream, which records its senders. It shows what the other streams pay for that.
 //
 // Processor time per message is the sum over the three nodes. Bytes written are those that the
 // kernel charges to the processes (write_bytes in /proc/PID/io), divided by the payload and by the

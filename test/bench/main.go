@@ -64,7 +64,7 @@ func main() { benchmark.Main(parse, run) }
 func parse(args []string) (*options, error) {
 	o := &options{Options: benchmark.Options{Rounds: 5, Length: 2 * time.Second, Optimized: true}}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated names of systems ("+strings.Join(servers.Names(), ", ")+", "+limit.Name+", and only if named "+keyed.Name+" and "+archived.Name+
+	only := flags.String("only", "", "comma-separated names of systems ("+strings.Join(servers.Names(), ", ")+", "+limit.Name+", and only if named "+keyed.Name+", "+archived.Name+" and "+recording.Name+
 		") and of loads ("+strings.Join(loadNames(), ", ")+", "+singleName+", "+historyName+", and only if named "+archiveName+"); all systems or all loads if none is named")
 	flags.IntVar(&o.fill, "fill", 0, "fill the store first with this many times the data of the asynchronous loads")
 	dirs := flags.String("dir", os.TempDir()+",/dev/shm,/dev/shm+10ms",
@@ -94,6 +94,7 @@ func parse(args []string) (*options, error) {
 		o.secret = rand.Text() + rand.Text()
 	}
 	all := append(slices.Clone(servers.Targets), limit)
+	known := slices.Concat(all, variants)
 	for _, name := range list(*only) {
 		if slices.Contains(loadNames(), name) || isSection(name) {
 			o.loads = append(o.loads, name)
@@ -101,12 +102,8 @@ func parse(args []string) (*options, error) {
 			for _, l := range singleLoads {
 				o.loads = append(o.loads, l.name)
 			}
-		} else if name == keyed.Name {
-			o.targets = append(o.targets, keyed)
-		} else if name == archived.Name {
-			o.targets = append(o.targets, archived)
-		} else if i := slices.IndexFunc(all, func(t *servers.Target) bool { return t.Name == name }); i >= 0 {
-			o.targets = append(o.targets, all[i])
+		} else if i := slices.IndexFunc(known, func(t *servers.Target) bool { return t.Name == name }); i >= 0 {
+			o.targets = append(o.targets, known[i])
 		} else {
 			return nil, fmt.Errorf("-only: no system or load %q; see -help", name)
 		}

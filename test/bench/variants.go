@@ -12,7 +12,7 @@ import (
 // archiveTable puts a node's archive beside its store.
 const archiveTable = "[archive]\ndir = \"archive\"\n"
 
-// archived is Holdfast with an archive on the disk of its store. It runs only if -only names it.
+// archived is Holdfast with an archive on the disk of its store.
 var archived = &servers.Target{
 	Name: "archived", Title: "Holdfast with an archive", Source: benchmark.Holdfast.Source,
 	Configure: func(c *servers.Cluster, m *servers.Member) ([]string, error) {
@@ -21,7 +21,7 @@ var archived = &servers.Target{
 	},
 }
 
-// keyed is Holdfast with an encrypted store. It runs only if -only names it.
+// keyed is Holdfast with an encrypted store.
 var keyed = &servers.Target{
 	Name: "keyed", Title: "Holdfast with a store key", Source: benchmark.Holdfast.Source,
 	Configure: func(c *servers.Cluster, m *servers.Member) ([]string, error) {
@@ -30,6 +30,18 @@ var keyed = &servers.Target{
 		return c.Configure(m)
 	},
 }
+
+// recording is Holdfast with one more stream, which records its senders and gets no messages.
+var recording = &servers.Target{
+	Name: "recording", Title: "Holdfast beside a stream that records senders", Source: benchmark.Holdfast.Source,
+	Configure: func(c *servers.Cluster, m *servers.Member) ([]string, error) {
+		m.Settings = benchmark.RecordingStream
+		return c.Configure(m)
+	},
+}
+
+// variants are the systems that run only if -only names them.
+var variants = []*servers.Target{keyed, archived, recording}
 
 // archiveBytes is the size of the nodes' archives, with each file in whole blocks.
 func (t *turn) archiveBytes() (sum int64) {

@@ -48,6 +48,7 @@ var (
 
 var loads = []load{
 	{name: "qos1-many", title: "QoS 1, 64 publishers with one message in flight each", unit: perSecond, run: manyPublishers.run},
+	{name: "qos1-beside", title: "the same beside a stream that records senders", unit: perSecond, run: manyPublishers.run, settings: benchmark.RecordingStream, alone: true},
 	{name: "qos1-fan", title: "QoS 1, one publisher to 100 subscribers", unit: perSecond, run: fanOut.run},
 	{name: "qos1-lone", title: "QoS 1, a lone publisher; Mosquitto saves after each change", unit: perSecond, run: lonePublisher.run, savesEachChange: true},
 	{name: "qos2-many", title: "QoS 2, 64 publishers", unit: perSecond, run: manyWithQoS2.run},

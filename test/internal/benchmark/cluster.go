@@ -45,6 +45,9 @@ var Mosquitto = &servers.Target{
 // SavesEachChange are the settings with which [Mosquitto] writes its file after each change.
 const SavesEachChange = "autosave_on_changes true\nautosave_interval 1\n"
 
+// RecordingStream is the setting that gives Holdfast a stream which records its senders. No load uses its subjects.
+const RecordingStream = `stream = [{ name = "RECORDING", subjects = ["recording.>"], metadata = { "holdfast.record_sender" = "true" } }]` + "\n"
+
 // Create configures the nodes in a new directory below parent. Nothing runs yet. The end of the scope kills the nodes.
 func (c *Cluster) Create(s *Scope, parent string) {
 	if c.Keep {
