@@ -50,7 +50,7 @@ func (n *Node) serveHTTP(srv *natsembed.Server) {
 	api := httpapi.New(httpapi.Options{
 		Logins: n.http.logins, Status: n.board.Status, History: n.history, Inspect: n.inspect,
 		Clock: n.observer.LogClock, ClearLosses: n.member.ClearLossesOf, BareETags: n.config.HTTP.BareETags,
-		AckPrefix: n.member.AckPrefix,
+		AckPrefix: n.member.AckPrefix, ReadMessage: n.member.ReadMessage,
 		Inventory: n.observer.Inventory, StreamRate: n.observer.StreamRate,
 		Clients: n.clients.Load(), DeleteSession: n.sessionPages().Delete, ClearRetained: n.clearRetained,
 		Events:     n.siteEvents,

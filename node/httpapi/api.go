@@ -34,6 +34,8 @@ type Options struct {
 	ClearLosses func(s *machine.Stream, consumer string, index uint64) error
 	// AckPrefix is member.Member.AckPrefix. It too may be called only within Inspect.
 	AckPrefix func(account string) string
+	// ReadMessage is member.Member.ReadMessage, with the same rule.
+	ReadMessage func(machine.Location) (machine.Message, bool)
 	// Inventory and StreamRate are streamstats.Taker.Take and streamstats.Sampler.Rate.
 	Inventory  func(context.Context) (*streamstats.Inventory, error)
 	StreamRate func(machine.Incarnation) (perSecond float64, known bool)
@@ -76,7 +78,8 @@ func New(opts Options) http.Handler {
 		"GET /v1/streams":                               takes(windowParameters+" kind activity", listStreams),
 		"GET /v1/streams/{stream}":                      getStream,
 		"GET /v1/streams/{stream}/subjects":             takes(windowParameters+" subject", listSubjects),
-		"GET /v1/streams/{stream}/messages":             takes("subject seq time order limit preview", listMessages),
+		"GET /v1/streams/{stream}/messages":             getMessages,
+		"GET /v1/streams/{stream}/plot":                 takes(selectionParameters+" fields", plotMessages),
 		"GET /v1/streams/{stream}/messages/{seq}":       getMessage,
 		"GET /v1/streams/{stream}/consumers":            takes(windowParameters, listConsumers),
 		"GET /v1/streams/{stream}/consumers/{consumer}": getConsumer,
@@ -92,6 +95,7 @@ func New(opts Options) http.Handler {
 
 		"GET /v1/topics":                       takes("prefix filter after limit match preview", listTopics),
 		"GET /v1/topics/live":                  takes("filter topic preview", watchTopics),
+		"GET /v1/topics/streams":               takes("topic", listStreamsOfTopic),
 		"GET /v1/topics/untaken":               forAdmins(takes("", listUntaken)),
 		"GET /v1/retained":                     getRetained,
 		"DELETE /v1/retained":                  forAdmins(clearRetained),

@@ -35,6 +35,23 @@ func inspect[T any](r *request, read func(*machine.Account) T) (value T, err err
 	return found, nil
 }
 
+// poll repeats inspect until its value meets a condition. It returns the error late after logins.RequestTimeout.
+func poll[T any](r *request, late error, read func(*machine.Account) T, meets func(T) bool) (T, error) {
+	ctx, cancel := context.WithTimeoutCause(r, logins.RequestTimeout, late)
+	defer cancel()
+	for {
+		value, err := inspect(r, read)
+		if err != nil || meets(value) {
+			return value, err
+		}
+		select {
+		case <-ctx.Done():
+			return value, context.Cause(ctx)
+		case <-time.After(effectPoll):
+		}
+	}
+}
+
 // isIn reports whether an account is the caller's.
 func (r *request) isIn(account *machine.Account) bool {
 	return cmp.Or(account.Name(), server.DEFAULT_GLOBAL_ACCOUNT) == r.Account

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/header"
-	"holdfast/internal/host/timetext"
+	"holdfast/node/httpapi/internal/readings"
 )
 
 // A page of messages ends once it has read maxReadBytes, or holds maxPageBytes.
@@ -22,12 +22,14 @@ const maxReadBytes, maxPageBytes = 16 << 20, 1 << 20
 
 // message is a stored message.
 type message struct {
-	Seq     uint64      `json:"seq"`
-	Time    time.Time   `json:"time"`
-	Subject string      `json:"subject"`
-	Headers nats.Header `json:"headers,omitempty"`
-	Size    int         `json:"size"` // of the whole payload
-	Data    []byte      `json:"data"`
+	Seq        uint64      `json:"seq"`
+	Time       time.Time   `json:"time"`                 // of its arrival
+	OriginTime time.Time   `json:"origin_time,omitzero"` // the time of its row, if that is earlier
+	Subject    string      `json:"subject"`
+	Sender     string      `json:"sender,omitempty"`
+	Headers    nats.Header `json:"headers,omitempty"`
+	Size       int         `json:"size"` // of the whole payload
+	Data       []byte      `json:"data"`
 
 	headerBytes int
 }
@@ -53,10 +55,16 @@ func fetch(r *request, stream string, which server.JSApiMsgGetRequest) (*message
 		return nil, err
 	}
 	stored := response.Message
-	return &message{
+	m := &message{
 		Seq: stored.Sequence, Time: stored.Time, Subject: stored.Subject, Headers: parseHeaders(stored.Header),
 		Size: len(stored.Data), Data: orEmpty(stored.Data), headerBytes: len(stored.Header),
-	}, nil
+		Sender: header.SenderOf(stored.Header).String(),
+	}
+	row := readings.Row{Arrival: stored.Time, Header: stored.Header}
+	if at := row.Time(); at.Before(stored.Time) {
+		m.OriginTime = at
+	}
+	return m, nil
 }
 
 // parseHeaders takes a line without a colon for a name. The parser of nats.go would fail, but a malformed message is
@@ -98,24 +106,37 @@ type messagePage struct {
 	Next uint64 `json:"next,omitempty"`
 }
 
+// getMessages serves a page of JSON, or a whole range as CSV. Each takes its own parameters.
+func getMessages(r *request) (any, error) {
+	switch format := r.query("format"); format {
+	case "", "json":
+		return takes(selectionParameters+" seq time order limit preview format", listMessages)(r)
+	case "csv":
+		return takes(selectionParameters+" fields decimal format", exportMessages)(r)
+	default:
+		return nil, failf(http.StatusBadRequest, "format is %.100q, but must be json or csv", format)
+	}
+}
+
 func listMessages(r *request) (any, error) {
-	filter, order := cmp.Or(r.query("subject"), ">"), cmp.Or(r.query("order"), "oldest")
+	order := cmp.Or(r.query("order"), "oldest")
 	limit, badLimit := r.number("limit", defaultRows, 1, maxRows)
 	preview, badPreview := r.preview()
-	if err := errors.Join(checkFilter(filter), badLimit, badPreview); err != nil {
+	which, badSelection := r.selection()
+	if err := errors.Join(badSelection, badLimit, badPreview); err != nil {
 		return nil, err
 	}
 	if order != "oldest" && order != "newest" {
 		return nil, failf(http.StatusBadRequest, "order is %q, but must be oldest or newest", order)
 	}
-	w := &walk{request: r, stream: r.name("stream"), filter: filter, preview: preview}
-	first, last, err := rangeOf(w, order == "newest")
+	backward := order == "newest"
+	first, last, err := rangeOf(r, backward)
 	if err != nil {
 		return nil, err
 	}
 	p := messagePage{Items: []*message{}}
 	read, held := 0, 0
-	w.visit = func(m *message) bool {
+	w := &walk{request: r, stream: which.stream, filter: which.filters[0], preview: preview, visit: func(m *message) bool {
 		if len(p.Items) == int(limit) || read >= maxReadBytes || held >= maxPageBytes {
 			p.Next = m.Seq
 			return false
@@ -124,10 +145,13 @@ func listMessages(r *request) (any, error) {
 		read += m.headerBytes + m.Size
 		held += m.headerBytes + len(m.Data)
 		return true
-	}
-	if order == "newest" {
+	}}
+	switch {
+	case len(which.filters) > 1 || !which.since.IsZero() || !which.until.IsZero():
+		err = w.scan(which, first, last, backward)
+	case backward:
 		err = w.backward(first, last)
-	} else {
+	default:
 		err = w.forward(first)
 	}
 	return p, err
@@ -135,18 +159,15 @@ func listMessages(r *request) (any, error) {
 
 // rangeOf returns the sequences that the parameters seq and time leave to a page. Both are included. A page that goes
 // backward from a time has the messages before that time.
-func rangeOf(w *walk, backward bool) (first, last uint64, err error) {
+func rangeOf(r *request, backward bool) (first, last uint64, err error) {
 	const end = math.MaxInt64
-	seq, err := w.number("seq", 0, 1, end)
-	if err != nil {
+	seq, badSeq := r.number("seq", 0, 1, end)
+	at, badTime := r.time("time")
+	if err := errors.Join(badSeq, badTime); err != nil {
 		return 0, 0, err
 	}
-	if text := w.query("time"); text != "" && seq == 0 {
-		at, err := timetext.Parse(text)
-		if err != nil || at.Year() < 1970 || at.Year() > 2261 {
-			return 0, 0, failf(http.StatusBadRequest, "time is %q, but must be like 2026-05-17T08:30:00Z", text)
-		}
-		m, err := fetch(w.request, w.stream, server.JSApiMsgGetRequest{StartTime: &at, NextFor: w.filter})
+	if !at.IsZero() && seq == 0 {
+		m, err := fetch(r, r.name("stream"), server.JSApiMsgGetRequest{StartTime: &at, NextFor: ">"})
 		switch {
 		case err != nil:
 			return 0, 0, err

@@ -9,7 +9,7 @@ func TestListsRefuseParametersThatTheyWouldIgnore(t *testing.T) {
 	c := r.as("")
 	for _, list := range []string{
 		"findings", "streams", "streams/S/subjects", "streams/S/messages", "streams/S/consumers", "kv/b", "history/b/k", "objects/o",
-		"topics", "topics/live", "topics/untaken", "clients", "events", "busiest", "sites",
+		"topics", "topics/live", "topics/untaken", "topics/streams", "streams/S/plot", "clients", "events", "busiest", "sites",
 	} {
 		contains(t, c.expect(400, "GET /v1/"+list+"?from=1", "").body, `the parameter \"from\" is unknown here; this request takes `)
 	}

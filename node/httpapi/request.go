@@ -194,9 +194,14 @@ func (r *request) extendDeadline() {
 
 // download makes the response a file that no browser renders.
 func (r *request) download(size uint64, name string) {
+	r.attach("application/octet-stream", name)
+	r.response.Header().Set("Content-Length", strconv.FormatUint(size, 10))
+}
+
+// attach makes the response a file to be saved.
+func (r *request) attach(contentType, name string) {
 	header := r.response.Header()
-	header.Set("Content-Type", "application/octet-stream")
-	header.Set("Content-Length", strconv.FormatUint(size, 10))
+	header.Set("Content-Type", contentType)
 	header.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": path.Base(name)}))
 }
 

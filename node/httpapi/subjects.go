@@ -16,7 +16,7 @@ type subjectRow struct {
 
 func listSubjects(r *request) (any, error) {
 	filter := cmp.Or(r.query("subject"), ">")
-	if err := checkFilter(filter); err != nil {
+	if err := checkStoredFilter(r, r.name("stream"), filter); err != nil {
 		return nil, err
 	}
 	return subjectsOf(r, r.name("stream"), filter, func(subject string) string { return subject })

@@ -9,7 +9,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/httpapi/logins"
 	"holdfast/node/machine"
 )
 
@@ -62,19 +61,8 @@ func (d *delivery) nearsLastDelivery() bool {
 // awaitDelivery returns the first state of a message that meets a condition.
 func awaitDelivery(r *request, seq uint64, meets func(delivery) bool) (delivery, error) {
 	stream, consumer := r.name("stream"), r.name("consumer")
-	ctx, cancel := context.WithTimeout(r, logins.RequestTimeout)
-	defer cancel()
-	for {
-		d, err := inspect(r, func(a *machine.Account) delivery { return deliveryOf(a.Consumer(stream, consumer), seq) })
-		if err != nil || meets(d) {
-			return d, err
-		}
-		select {
-		case <-ctx.Done():
-			return d, ctx.Err()
-		case <-time.After(effectPoll):
-		}
-	}
+	read := func(a *machine.Account) delivery { return deliveryOf(a.Consumer(stream, consumer), seq) }
+	return poll(r, context.DeadlineExceeded, read, meets)
 }
 
 // currentDelivery returns the message that the query names, once this node knows of all of the leader's deliveries.

@@ -1,6 +1,12 @@
 package httpapi
 
-import "github.com/nats-io/nats-server/v2/server"
+import (
+	"cmp"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/httpapi/internal/readings"
+)
 
 // walk visits the messages of a stream that match a filter. It needs no consumer.
 type walk struct {
@@ -78,4 +84,26 @@ func (w *walk) span(begin, end uint64) (more bool, err error) {
 		}
 	}
 	return w.visit(lowest), nil
+}
+
+// scan visits the rows of a selection that JetStream cannot search for. This node finds them. The leader still supplies
+// each message, so that a page never has one that was just deleted.
+func (w *walk) scan(which selection, first, last uint64, backward bool) error {
+	s, err := openScan(w.request, which)
+	if err != nil {
+		return err
+	}
+	var failed error
+	visit := func(seq uint64) bool {
+		var m *message
+		m, failed = w.get(server.JSApiMsgGetRequest{Seq: seq})
+		return failed == nil && (m == nil || w.visit(m))
+	}
+	first, last = max(first, s.first), min(last, s.last)
+	if backward {
+		err = s.backward(first, last, visit)
+	} else {
+		err = s.forward(first, last, func(row *readings.Row) bool { return visit(row.Seq) })
+	}
+	return cmp.Or(err, failed)
 }

@@ -153,6 +153,11 @@ func (s *Stream) LastCopied(source string) (seq uint64, date int64) {
 	return s.sources.LastCopied(source)
 }
 
+// MayHoldCopies reports whether the stream may have messages that another stream has stored before.
+func (s *Stream) MayHoldCopies() bool {
+	return s.config.Mirror != nil || s.identities.Mirrored.Seq > 0 || !s.sources.IsEmpty() || s.migration.Begun
+}
+
 // CopiedAhead returns the origin's sequence up to which removed sources have copied some subjects of the source with
 // that SourceName. It returns 0 if none of them is ahead of that source.
 func (s *Stream) CopiedAhead(source string) uint64 { return s.sources.CopiedAhead(source) }

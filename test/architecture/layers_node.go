@@ -17,13 +17,15 @@ var nodeLayers = map[string]layer{
 
 	"node/httpapi": {imports: []string{
 		"internal/mqtt/bridge",
-		"internal/host/timetext",
+		"internal/host/timetext", "node/httpapi/internal/readings",
 		"internal/mqtt/natsmap", "internal/mqtt/topictree", "node/mqtt/broker/watch",
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", "node/status/nodestatus", "internal/header",
 		"node/httpapi/listener", "node/httpapi/logins", "node/serving/ratelimit", "internal/reserved", "node/serving/rights",
 		"internal/sites/fleet", "internal/health", "internal/sites/sitereport", "node/status/collect/streamstats", "node/status/findings",
 		"node/mqtt/broker", "node/status/collect/history", "node/status/collect/clients", "node/status/collect/topics", "node/status/events",
 	}},
+	"node/httpapi/internal/readings": {imports: []string{"internal/header"}},
+
 	"node/httpapi/listener":  {imports: []string{"internal/host/ports"}},
 	"node/httpapi/logins":    {},
 	"node/serving/ratelimit": {imports: []string{"internal/mosquitto/conf"}},

@@ -203,6 +203,9 @@ func (t *Table) Mark(configured []*server.StreamSource, first uint64, lastTimest
 	}
 }
 
+// IsEmpty reports whether the table has neither a configured source nor a removed one.
+func (t *Table) IsEmpty() bool { return len(t.positions) == 0 }
+
 // DropUnused removes the sources from which no message was copied.
 func (t *Table) DropUnused() {
 	maps.DeleteFunc(t.positions, func(_ string, p *position) bool { return p.seq == 0 })
