@@ -46,6 +46,7 @@ const (
 	RAMDisk          = "ram_disk"
 	NoRecord         = "no_record"
 	FleetAccount     = "fleet_account"
+	SilentSite       = "silent_site"
 	MQTTConversion   = "mqtt_conversion"
 	MQTTRetained     = "mqtt_retained_limit"
 	MQTTSettings     = "mqtt_settings"
@@ -69,7 +70,7 @@ var (
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, ChannelLimit, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
 		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart, Bridge, MQTTSettings,
-		MQTTListener, LostBackup, ContainerMemory, ShortAcks,
+		MQTTListener, LostBackup, ContainerMemory, ShortAcks, SilentSite,
 	}
 	// LossKinds are the problems that count lost messages. Their texts change only with the losses, and not with time.
 	LossKinds = []string{LostWrites, DeclaredLosses, Gap, "lost_messages", "mqtt_lost_messages", "skipped_messages", "refused_messages"}

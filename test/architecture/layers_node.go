@@ -81,7 +81,7 @@ var nodeLayers = map[string]layer{
 	"node/recovery/recorder": {imports: []string{"internal/forecast", "internal/host/mounts", "mesh", "node/config", "node/machine",
 		"node/member", "node/recovery/archive", "node/recovery/backup", "node/recovery/record", "protocol", "replication", "wal"}},
 	"node/status/collect/statusbuilder": {imports: []string{
-		"internal/mqtt/bridge", "node/stan",
+		"internal/mqtt/bridge", "internal/sites/silentsite", "node/stan",
 		"internal/forecast", "node/recovery/record", "internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
 		"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", "node/embedding/natsembed", "node/status/collect/peerreport",
 		"node/recovery/archive", "node/status/collect/streamstats", "node/status/collect/workmeter", "node/status/monitor", "node/status/internal/metrics",
@@ -117,8 +117,8 @@ var nodeLayers = map[string]layer{
 		"internal/stan/stanmap", "internal/mqtt/bridge", "internal/mqtt/mqttlog", "node/status/events",
 		"node/process/impact", "internal/feature", "internal/forecast", "internal/health", "mesh", "node/config", "node/status/nodestatus", "node/serving/definition", "node/serving/streamcheck", "protocol"}},
 	"internal/activity":   {pure: true},
-	"node/status/journal": {imports: []string{"internal/sites/sitereport", "node/status/events", "node/status/nodestatus", "internal/health", "internal/host/atomicfile", "wal"}},
+	"node/status/journal": {imports: []string{"internal/sites/silentsite", "internal/sites/sitereport", "node/status/events", "node/status/nodestatus", "internal/health", "internal/host/atomicfile", "wal"}},
 	"node/status/nodestatus": {imports: []string{
-		"internal/mqtt/bridge", "internal/activity", "internal/host/printable", "internal/mosquitto/conf",
+		"internal/mqtt/bridge", "internal/activity", "internal/host/printable", "internal/sites/silentsite", "internal/mosquitto/conf",
 		"internal/health", "internal/host/shell", "internal/sites/sitereport", "node/status/findings", "node/serving/frontend", "protocol"}},
 }

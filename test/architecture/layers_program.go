@@ -24,7 +24,7 @@ var programLayers = map[string]layer{
 	"internal/webpage":        {},
 	"internal/host/sitepath":  {imports: []string{"internal/host/unit"}},
 
-	"cli/internal/site": {imports: []string{"internal/host/usertext", "internal/host/unit/unitpath", "cli/internal/deploy/plan", "internal/host/sitepath", "internal/tomltext", "internal/host/atomicfile", "internal/host/shell", "internal/sites/sitelink", "internal/host/unit", "mesh/transport", "node/config"}},
+	"cli/internal/site": {imports: []string{"internal/mqtt/mqttlog", "internal/host/usertext", "internal/host/unit/unitpath", "cli/internal/deploy/plan", "internal/host/sitepath", "internal/tomltext", "internal/host/atomicfile", "internal/host/shell", "internal/sites/sitelink", "internal/host/unit", "mesh/transport", "node/config"}},
 
 	"cli/internal/deploy/difference": {pure: true, imports: []string{"internal/host/usertext", "internal/tomltext"}, external: []string{"github.com/BurntSushi/toml"}},
 
@@ -37,6 +37,7 @@ var programLayers = map[string]layer{
 	"internal/sites/hubtrust":   {imports: []string{"internal/sites/sitelink"}},
 	"internal/sites/fleet":      {imports: []string{"internal/sites/hubtrust", "internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/webpage"}},
 	"internal/sites/sitelink":   {pure: true, imports: []string{"internal/sites/sitereport"}, external: []string{natsSchema}},
+	"internal/sites/silentsite": {pure: true, imports: []string{"internal/health", "internal/sites/sitereport"}},
 	"internal/sites/sitereport": {pure: true, imports: []string{"internal/host/printable", "internal/health"}},
 	"internal/health":           {pure: true},
 

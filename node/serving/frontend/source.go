@@ -16,6 +16,8 @@ type Source struct {
 	Lag uint64 `json:"lag"`
 	// Stalled is "" while messages can be copied, and otherwise gives the reason.
 	Stalled string `json:"stalled,omitempty"`
+	// OfSilentSite is true for a stalled source whose origin is at a silent site. The status sets it.
+	OfSilentSite bool `json:"of_silent_site,omitempty"`
 	// Stopped is true for a mirror that is stalled because it has messages which its origin lacks.
 	Stopped bool `json:"stopped,omitempty"`
 	// Incomplete is true for a mirror that copies, but cannot keep all messages of its origin. Stalled then says why.

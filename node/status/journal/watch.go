@@ -30,6 +30,8 @@ type watcher struct {
 
 	causes         map[key]bool // the likely causes of the last status
 	refusedEarlier uint64       // RefusedForSpace before the present refusals
+
+	sites siteWatcher
 }
 
 // problem is a problem of the status.
@@ -158,7 +160,7 @@ func linksOf(s *nodestatus.Status) []link {
 
 // observeProblems knows no kind of problem.
 func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]bool, endings map[key]ending) {
-	present := append(problemsOf(s), w.refusals(s)...)
+	present := slices.Concat(problemsOf(s), w.refusals(s), w.sites.problems(b, s))
 	isPresent, began := map[key]bool{}, map[key]key{}
 	for _, p := range present {
 		isPresent[p.key] = true
@@ -194,6 +196,9 @@ func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]b
 // formerText returns the index of the problem whose words have changed into those of p, or -1. Alarms and warnings have no
 // identity. So one that goes while another of its kind comes is the same, if they share at least half of their words.
 func formerText(gone []problem, p *problem) int {
+	if p.Kind == health.SilentSite { // it has an identity
+		return -1
+	}
 	found, most := -1, 0
 	for i, old := range gone {
 		if old.Kind != p.Kind || old.Severity != p.Severity || p.Severity == health.Finding {
@@ -223,7 +228,7 @@ func withoutFigures(text string) string {
 
 func problemsOf(s *nodestatus.Status) (all []problem) {
 	for _, p := range s.Problems {
-		if p.Severity == health.Finding {
+		if p.Severity == health.Finding || p.Kind == health.SilentSite {
 			continue
 		}
 		all = append(all, problem{key: keyOf(p.Kind, p.Severity, "", withoutFigures(p.Text)), text: p.Text})

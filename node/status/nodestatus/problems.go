@@ -145,7 +145,7 @@ func (s *Status) upkeepProblems(now time.Time) []health.Problem {
 				"copy the hashes of passwords, because one password gets another hash each time", m.Name)
 		}
 	}
-	if stalled := s.Sources.Stalled - s.Sources.Incomplete; stalled > 0 {
+	if stalled := s.Sources.Unexplained(); stalled > 0 {
 		all = append(all, s.Sources.stalledWarning(stalled))
 	}
 	for _, c := range s.Certificates {

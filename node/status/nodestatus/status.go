@@ -6,6 +6,7 @@ import (
 	"holdfast/internal/health"
 	"holdfast/internal/holder"
 	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/sites/silentsite"
 	"holdfast/node/status/findings"
 )
 
@@ -65,6 +66,8 @@ type Status struct {
 	Uplinks []UplinkStatus `json:"uplinks,omitempty"`
 	// Sources sums up the cluster's sources and mirrors, as the leader sees them.
 	Sources SourcesStatus `json:"sources,omitzero"`
+	// OverdueSites are the invited sites that are silent, or may soon be. It is nil until this node has judged its sites.
+	OverdueSites []silentsite.Site `json:"-"`
 	// Backlog is what hubs and leaf nodes have yet to copy, as the leader sees it.
 	Backlog BacklogStatus `json:"backlog,omitzero"`
 	// Bridges are the connections to other MQTT brokers, as the leader sees them.

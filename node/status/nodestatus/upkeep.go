@@ -36,9 +36,14 @@ type SourcesStatus struct {
 	MaxLag  uint64 `json:"max_lag"` // messages
 	// Incomplete is the part of Stalled that does copy, but cannot keep all messages.
 	Incomplete int `json:"incomplete,omitempty"`
-	// Worst has up to five of them: first the stalled, then the incomplete, then those with the largest lag.
+	// OfSilentSites is the part of Stalled whose origins are at silent sites.
+	OfSilentSites int `json:"of_silent_sites,omitempty"`
+	// Worst has up to five of them: first the stalled, then the incomplete, then those of silent sites, then those with the largest lag.
 	Worst []SourceStatus `json:"worst,omitempty"`
 }
+
+// Unexplained counts the stalled sources that have no warning of their own.
+func (s *SourcesStatus) Unexplained() int { return s.Stalled - s.Incomplete - s.OfSilentSites }
 
 const (
 	shownSources = 5
@@ -77,12 +82,18 @@ func SumUpSources(list []SourceStatus) (sum SourcesStatus, listed []SourceStatus
 		if s.Incomplete {
 			sum.Incomplete++
 		}
+		if s.OfSilentSite {
+			sum.OfSilentSites++
+		}
 	}
 	urgency := func(s SourceStatus) int {
-		if s.Incomplete {
+		switch {
+		case s.OfSilentSite:
 			return 1
+		case s.Incomplete:
+			return 2
 		}
-		return 2 * stalls(s)
+		return 3 * stalls(s)
 	}
 	slices.SortStableFunc(listed, func(a, b SourceStatus) int { return cmp.Or(urgency(b)-urgency(a), cmp.Compare(b.Lag, a.Lag)) })
 	sum.Worst = listed[:min(len(listed), shownSources)]

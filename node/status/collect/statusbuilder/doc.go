@@ -13,6 +13,7 @@
 //	findings.go    the samples for the findings, which are also taken beside the event loop
 //	parts.go       what the site has, and so which effects of a finalization apply to it
 //	fleet.go       the reports for `holdfast fleet`
+//	silentsites.go the invited sites that have stopped reporting
 //
 // The Observer belongs to the event loop, unless a method says otherwise. Before the first status,
 // [Opening] reports the progress of the store's check.

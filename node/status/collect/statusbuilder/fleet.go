@@ -100,7 +100,7 @@ func siteReport(s *nodestatus.Status, now time.Time) sitereport.Report {
 	r := sitereport.Report{
 		State: sitereport.State{
 			Store: s.Store, Serving: s.Serving, Leader: s.Leader, NoSpace: s.Shortage != "", NoMemory: s.MemoryShortage != "",
-			StalledSources: s.Sources.Stalled - s.Sources.Incomplete, ReloadFailed: s.ReloadFailed, RestartNeeded: len(s.RestartKeys) > 0,
+			StalledSources: s.Sources.Unexplained(), ReloadFailed: s.ReloadFailed, RestartNeeded: len(s.RestartKeys) > 0,
 			RecentRepair:   now.Sub(s.Repairs.Last) < health.RepairNotice,
 			AccountsDiffer: slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.AccountsDiffer }),
 		},
@@ -118,7 +118,7 @@ func siteReport(s *nodestatus.Status, now time.Time) sitereport.Report {
 		facts.Members[i].Lag = 0 // it changes too often, and each new verdict costs a report
 	}
 	r.Verdict = health.Judge(facts).State
-	if worst := s.Sources.Worst; len(worst) > 0 && worst[0].Stalled != "" && !worst[0].Incomplete {
+	if worst := s.Sources.Worst; len(worst) > 0 && s.Sources.Unexplained() > 0 {
 		r.Stalled = fmt.Sprintf("%.64s from %.64s: %s", worst[0].Stream, worst[0].Origin, worst[0].Stalled)
 	}
 	for i := range s.Members {

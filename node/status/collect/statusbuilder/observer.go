@@ -10,6 +10,7 @@ import (
 
 	"holdfast/internal/host"
 	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/sites/silentsite"
 	"holdfast/node/config"
 	"holdfast/node/embedding/natsembed"
 	"holdfast/node/machine"
@@ -55,6 +56,8 @@ type Options struct {
 
 	RateLimits      *ratelimit.Limits
 	StoreLimitBytes int64 // 0 for none
+	// RecallSilentSites marks the sites that were silent before the node's start.
+	RecallSilentSites func([]silentsite.Site)
 }
 
 // Observer publishes the status of one node.
@@ -86,6 +89,7 @@ type Observer struct {
 	mqttMeter mqttMeter
 	written   writeMeter
 	fleet     fleetReporter
+	sites     siteWatch
 	foundings foundingHistory
 	repairs   nodestatus.RepairStatus // of the last status
 	keptUp    bool                    // the member has caught up with the leader at least once
@@ -106,6 +110,7 @@ func New(options Options) *Observer {
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, ramDiskMB: o.config.RAMDiskMB, logger: options.Logger}
 	o.archives = watchArchives(o.config)
 	o.limits = options.RateLimits
+	o.sites.recall = options.RecallSilentSites
 	o.record = watchRecord(o.config, options.Record, options.NextWait)
 	o.SetFleet(o.config.Fleet, o.config.Hub)
 	o.watchFindings()

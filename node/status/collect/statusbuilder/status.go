@@ -60,6 +60,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	o.upkeep.backups.describe(s, local.Foundings)
 	s.Certificates = append(o.bridgeCertificates(), s.Certificates...)
 	nodestatus.AddDerived(s, time.Now())
+	o.describeSilentSites(s)
 	o.streams.describe(s, m)
 	o.describeUsage(s)
 	describeDeadLetters(s, m.Machine())

@@ -80,6 +80,7 @@ func (o *Observer) tickUpkeep(srv *natsembed.Server) {
 		return
 	}
 	sources, backlog := o.member.Sources(), nodestatus.SumUpBacklog(o.member.Outbound())
+	o.sites.markSources(sources)
 	u.due = now.Add(samplePause(time.Since(now)))
 	for _, name := range o.member.Members() {
 		report, _ := o.reports.exchange.Of(name)
