@@ -37,7 +37,8 @@ for users and TLS. Copy the files to /etc/holdfast on that member's new machine.
 
 With --mqtt, each member also serves MQTT over TLS on port 8883.
 With --hub, the cluster also joins the hub that wrote the file, and gets the
-site's name unless --cluster gives another.
+site's name unless --cluster gives another. With both, MQTT clients get the
+messages of the streams that the site receives.
 
 --ram-disk keeps each store in RAM, with an archive in /var/lib/holdfast-archive
 unless --archive names another directory. An archive in a bucket is encrypted for
@@ -148,6 +149,9 @@ func printNextSteps(out io.Writer, dir string, l *site.Layout) {
 	}
 	if len(l.Members) == 2 {
 		fmt.Fprintln(out, "note: two members stop serving when either one fails; three survive one failure")
+	}
+	for _, note := range l.DeviceNotes() {
+		fmt.Fprintln(out, "note:", note)
 	}
 	if l.HasIdentity() {
 		fmt.Fprintf(out, "wrote %s: the only key to the archive and the backups; keep a copy away from the site\n", filepath.Join(dir, site.IdentityFile))

@@ -96,7 +96,7 @@ func (s *Site) writeSecure(l *Layout, secret []byte, now time.Time) error {
 		files = append(files, file{path: s.path(HubFile), content: l.invitation, mode: private})
 	}
 	files = append(files,
-		file{path: s.path(SharedFile), content: []byte(shared + l.streams()), mode: private},
+		file{path: s.path(SharedFile), content: []byte(shared + l.mirrorTables() + l.streams()), mode: private},
 		file{path: s.path(NATSFile), content: []byte(secureNATS), mode: private},
 		file{path: s.path(SecretFile), content: secret, mode: private})
 	files = append(files, l.storage.filesIn(s.Dir)...)

@@ -24,8 +24,14 @@ type HubMember struct {
 	Port sitelink.Port
 }
 
+// invitation is the content of the file with which a site joins its hub.
+type invitation struct {
+	*config.Hub
+	received receivedSubjects
+}
+
 // invitationOf checks every member, and returns an invitation with which the site accepts each of them.
-func (h *Hub) invitationOf(site *config.Site, password string) (*config.Hub, error) {
+func (h *Hub) invitationOf(site *config.Site, password string) (*invitation, error) {
 	var members []HubMember
 	for _, path := range h.Configs {
 		m, err := h.Load(path)
@@ -44,23 +50,25 @@ func (h *Hub) invitationOf(site *config.Site, password string) (*config.Hub, err
 		return nil, err
 	}
 	for _, m := range members {
-		if err := admit(invitation, m); err != nil {
+		if err := admit(invitation.Hub, m); err != nil {
 			return nil, fmt.Errorf("a site would refuse member %s with the authority in %s: %w; name the right file with --authority", m.Name, h.AuthorityFile, err)
 		}
 	}
 	for i := range invitation.Mirrors {
-		copyLimits(&invitation.Mirrors[i], members[0].Config, site.Account)
+		mirror := &invitation.Mirrors[i]
+		copyLimits(mirror, declaredStream(members[0].Config, site.Account, mirror.Stream))
 	}
+	invitation.received = subjectsOf(site, members[0].Config)
 	return invitation, nil
 }
 
-// newInvitation leaves the hub's domain and addresses, and the limits of the mirrors, to the caller.
-func newInvitation(site *config.Site, password, authorityFile string) (*config.Hub, error) {
+// newInvitation leaves the hub's domain and addresses, and the limits and subjects of the mirrors, to the caller.
+func newInvitation(site *config.Site, password, authorityFile string) (*invitation, error) {
 	text, err := os.ReadFile(authorityFile)
 	if err != nil {
 		return nil, fmt.Errorf("%w; name the authority of the hub's certificates with --authority", err)
 	}
-	invitation := &config.Hub{Site: site.Name, Password: password}
+	invitation := &invitation{Hub: &config.Hub{Site: site.Name, Password: password}}
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" { // the file may have a key too
 			invitation.Authority += string(pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: block.Bytes}))
@@ -122,17 +130,24 @@ func admit(invitation *config.Hub, m HubMember) error {
 	return verify()
 }
 
-// copyLimits gives a mirror the limits of its origin, because it would otherwise grow for ever.
-func copyLimits(mirror *config.Mirror, hub *config.Config, account string) {
+// declaredStream returns the definition of a stream that a site receives. The hub's check has made sure that it has one.
+func declaredStream(hub *config.Config, account, name string) *server.StreamConfig {
+	stream := &server.StreamConfig{}
 	for _, d := range hub.Definitions() {
 		sameAccount := d.Account == account || d.Account == "" || account == ""
-		var origin server.StreamConfig
-		if d.Stream != mirror.Stream || d.Consumer != "" || !sameAccount || json.Unmarshal([]byte(d.Config), &origin) != nil {
-			continue
+		if d.Stream == name && d.Consumer == "" && sameAccount {
+			_ = json.Unmarshal([]byte(d.Config), stream) // the text was made of such a value
+			break
 		}
-		mirror.MaxAge, mirror.MaxMsgsPerSubject, mirror.AllowMsgTTL = origin.MaxAge, max(origin.MaxMsgsPer, 0), origin.AllowMsgTTL
-		if !mirror.FollowDeletes { // a full bucket refuses messages, and its mirror learns of deletes late
-			mirror.MaxBytes, mirror.MaxMsgs = max(origin.MaxBytes, 0), max(origin.MaxMsgs, 0)
-		}
+	}
+	stream.Name = name
+	return stream
+}
+
+// copyLimits gives a mirror the limits of its origin, because it would otherwise grow for ever.
+func copyLimits(mirror *config.Mirror, origin *server.StreamConfig) {
+	mirror.MaxAge, mirror.MaxMsgsPerSubject, mirror.AllowMsgTTL = origin.MaxAge, max(origin.MaxMsgsPer, 0), origin.AllowMsgTTL
+	if !mirror.FollowDeletes { // a full bucket refuses messages, and its mirror learns of deletes late
+		mirror.MaxBytes, mirror.MaxMsgs = max(origin.MaxBytes, 0), max(origin.MaxMsgs, 0)
 	}
 }

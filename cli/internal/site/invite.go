@@ -158,14 +158,28 @@ func invitationTitle(site string) string {
 	return "# The invitation of the site " + site + ", written by holdfast invite.\n"
 }
 
-func writeInvitation(path string, invitation *config.Hub) error {
+// readInvitation also returns the content of the file.
+func readInvitation(path string) (*invitation, []byte, error) {
+	cfg, err := config.PeekHub(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	return &invitation{Hub: cfg.Hub, received: subjectsIn(content)}, content, nil
+}
+
+func writeInvitation(path string, invitation *invitation) error {
 	if err := checkReplaceable(path, invitation.Site); err != nil {
 		return err
 	}
 	return invitationFile(path, invitation).write()
 }
 
-func invitationFile(path string, invitation *config.Hub) file {
-	text := invitationTitle(invitation.Site) + "# It has a password. Do not edit it, because the next invitation replaces it.\n[hub]\n" + tableOf(*invitation)
+func invitationFile(path string, invitation *invitation) file {
+	text := invitationTitle(invitation.Site) + "# It has a password. Do not edit it, because the next invitation replaces it.\n" +
+		invitation.received.comment() + "[hub]\n" + tableOf(*invitation.Hub)
 	return file{path: path, content: []byte(text), mode: private}
 }

@@ -7,7 +7,6 @@ import (
 	"math"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,7 +41,7 @@ type Layout struct {
 	// SecretFile is the operator's file with the cluster secret, or "".
 	SecretFile string
 
-	hub            *config.Hub // nil unless the site joins a hub
+	hub            *invitation // nil unless the site joins a hub
 	invitationFile string      // the path of hub
 	invitation     []byte      // its content
 	storage        storage
@@ -50,13 +49,12 @@ type Layout struct {
 
 // Join makes a secure layout a site of the hub whose invitation is in a file. It returns the site's name at the hub.
 func (l *Layout) Join(path string) (string, error) {
-	cfg, err := config.PeekHub(path)
+	hub, content, err := readInvitation(path)
 	if err != nil {
 		return "", err
 	}
-	l.hub, l.invitationFile = cfg.Hub, path
-	l.invitation, err = os.ReadFile(path)
-	return l.hub.Site, err
+	l.hub, l.invitationFile, l.invitation = hub, path, content
+	return hub.Site, nil
 }
 
 // Planned is a member of a layout.

@@ -37,6 +37,7 @@ func (h *NATSHub) Invite(site config.Site, path string, newPassword bool) (steps
 		return "", err
 	}
 	invitation.Domain, invitation.Addresses = h.Domain, h.Addresses
+	invitation.received = subjectsOf(&site, nil)
 	if err := invitation.Check(); err != nil {
 		return "", err
 	}

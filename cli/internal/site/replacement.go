@@ -177,14 +177,14 @@ func (s *Site) PlanInvitations() (steps []Step) {
 		if len(replacement.Current) == 0 || filepath.Ext(path) != ".toml" {
 			continue
 		}
-		cfg, err := config.PeekHub(path)
-		if err != nil || strings.TrimSpace(cfg.Hub.Authority) == strings.TrimSpace(current) || checkReplaceable(path, cfg.Hub.Site) != nil {
+		invitation, _, err := readInvitation(path)
+		if err != nil || strings.TrimSpace(invitation.Authority) == strings.TrimSpace(current) || checkReplaceable(path, invitation.Site) != nil {
 			continue
 		}
-		if replacement.Concern(trustedBy(cfg.Hub)) {
-			cfg.Hub.Authority = current
-			text := fmt.Sprintf("write the authorities of %s into %s, which the site %s needs", AuthorityFile, path, cfg.Hub.Site)
-			steps = append(steps, Step{Text: text, files: []file{invitationFile(path, cfg.Hub)}})
+		if replacement.Concern(trustedBy(invitation.Hub)) {
+			invitation.Authority = current
+			text := fmt.Sprintf("write the authorities of %s into %s, which the site %s needs", AuthorityFile, path, invitation.Site)
+			steps = append(steps, Step{Text: text, files: []file{invitationFile(path, invitation)}})
 		}
 	}
 	return steps

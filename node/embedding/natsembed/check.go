@@ -75,6 +75,9 @@ func check(cfg *config.Config) *included {
 	in.addSiteLinks(cfg, cfg.Complain)
 	in.addMosquitto(cfg, cfg.Complain)
 	in.noteMosquitto(cfg)
+	if in.options.MQTT.Port != 0 || cfg.MQTT.Include != "" || len(cfg.Bridges()) > 0 {
+		cfg.NoteMirrorsWithoutDevices()
+	}
 	in.noteIgnored(cfg)
 	for _, warning := range natsfile.RepeatedSettings(cfg.NATS.Include) {
 		cfg.Warn("nats.include", "%s", warning)
