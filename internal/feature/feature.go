@@ -111,4 +111,6 @@ const (
 	Erasures      = 12 // checkpoint and frame: compaction rewrites the entry of a message whose delete asks for an erasure
 	OwnSessions   = 12 // command: every leader logs the rights of the MQTT session ID$user:NAME as those of the client ID
 	ScopedReplies = 12 // delivery: the acks of a cluster with a domain and a link name that domain
+
+	RestoredMirrors = 12 // command: the mirror of an invited site goes on after a restore of either end, and repeats no command
 )

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -79,7 +80,7 @@ func (m *Machine) dropCommand(body *protocol.Reader, op command.Opcode, result *
 
 // drop returns the sequence at which the entry's budget ran out, or 0. It removes at least one message.
 func (s *Stream) drop(drops []Drop) (next uint64, err *server.ApiError) {
-	if !s.FollowsDeletes() {
+	if !s.FollowsDeletes() && !s.areKept(drops) {
 		return 0, server.NewJSStreamMsgDeleteFailedError(errors.New("the stream does not follow deletes"))
 	}
 	var gone []string
@@ -104,6 +105,12 @@ func (s *Stream) drop(drops []Drop) (next uint64, err *server.ApiError) {
 		s.machine.event(Event{Kind: EventKeysGone, Stream: s, gone: &gone})
 	}
 	return next, nil
+}
+
+// areKept reports whether a mirror has copied all these messages from histories that it has left.
+func (s *Stream) areKept(drops []Drop) bool {
+	kept := s.Course().Kept
+	return kept > 0 && !s.config.Sealed && !slices.ContainsFunc(drops, func(d Drop) bool { return d.Seq > kept })
 }
 
 // removeExpired is remove for a message whose time is over. A bucket that follows deletes reports the end of a key,

@@ -61,7 +61,7 @@ func (s *Stream) FirstContact(source string) Contact {
 	if source != "" {
 		return s.sources.Contact(source)
 	}
-	if identity := s.identities.Mirrored.Identity; identity != "" && s.messages.LastSeq() == 0 {
+	if identity := s.identities.Mirrored.Identity; identity != "" && s.MirrorPosition() == 0 {
 		return Contact{Next: 1, Identity: identity}
 	}
 	return Contact{}

@@ -44,6 +44,9 @@ func (m *Machine) Pass(entry *protocol.Entry) {
 			}
 		}
 	}
+	if founding.Voter.IsBackup() && m.ShiftsMirrors() {
+		m.beginHolds(HoldUnread)
+	}
 	m.mqtt.Founded()
 	m.memory.update()
 }

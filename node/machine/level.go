@@ -31,4 +31,7 @@ func (m *Machine) raiseLevel(level int) {
 	if before < feature.FeedingCopies && m.Level() >= feature.FeedingCopies {
 		m.beginFeeds()
 	}
+	if before < feature.RestoredMirrors && m.ShiftsMirrors() {
+		m.beginHolds(HoldIfStopped)
+	}
 }

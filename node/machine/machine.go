@@ -320,7 +320,7 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 	default:
 		return m.dateCommand(body, op, result) || m.letterCommand(body, op, result) || m.lossCommand(body, op, result) ||
 			m.identityCommand(body, op, result) || m.branchCommand(body, op, result) || m.gapCommand(body, op) || m.ledgerCommand(body, op, result) ||
-			m.contactCommand(body, op, result) || m.jobCommand(body, op) || m.mqttCommand(body, op) ||
+			m.contactCommand(body, op, result) || m.shiftCommand(body, op, result) || m.jobCommand(body, op) || m.mqttCommand(body, op) ||
 			m.dropCommand(body, op, result) || m.declareCommand(body, op) || m.reassignCommand(body, op, result) || m.applyStreaming(body, op, result)
 	}
 	return true

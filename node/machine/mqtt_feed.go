@@ -82,8 +82,12 @@ func (m *Machine) beginFedPublish(r *mqtt.Registry) {
 	if d.command.Has(mqttlog.EndsHistory) {
 		m.mqtt.EndHistory(s.incarnation, d.command.ClientID)
 	}
+	isHeld := d.command.Has(mqttlog.Held) && m.ShiftsMirrors()
+	if isHeld {
+		r.CountHeld(s.Name())
+	}
 	stored, exists := s.Message(taken.Seq)
-	if d.copies != 0 || !exists {
+	if d.copies != 0 || !exists || isHeld {
 		return
 	}
 	const onlyAbsent = false

@@ -37,7 +37,7 @@ func (m *Machine) origin(body *protocol.Reader, result *Result) {
 
 // take stores a message from another stream, if it is the next one.
 func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) *server.ApiError {
-	mirrors := len(o.Source) == 0 && (s.config.Mirror != nil || s.copying()) && o.Previous == s.messages.LastSeq()
+	mirrors := len(o.Source) == 0 && (s.config.Mirror != nil || s.copying()) && o.Previous == s.MirrorPosition() && o.Seq <= s.maxMirrorPosition()
 	follows := len(o.Source) > 0 && s.sources.Follows(o)
 	if o.Stream != s.incarnation || !mirrors && !follows {
 		return server.NewJSStreamSequenceNotMatchError()
@@ -90,14 +90,18 @@ func (s *Stream) advanceSource(o *command.OriginCommand, message *Message, at ui
 	s.touch()
 }
 
-// takeForMirror stores a message with its origin's sequence and time. It caps a time in the future,
-// because all later messages would inherit that time, and would expire and leave the duplicate window
+// maxMirrorPosition returns the highest sequence of its origin that a mirror can store.
+func (s *Stream) maxMirrorPosition() uint64 { return validate.MaxSequence - s.Course().Offset }
+
+// takeForMirror stores a message with its origin's time, and its origin's sequence plus the offset. It caps a time
+// in the future, because all later messages would inherit that time, and would expire and leave the duplicate window
 // that much later. A mirror makes no other checks.
 func (s *Stream) takeForMirror(o *command.OriginCommand, message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) {
 	if len(h.Rollup) > 0 && (s.copying() || s.admission.CheckRollup(message, h, &command.NoPrecondition, nil) != nil) {
 		h.Rollup = nil
 	}
-	s.messages.SkipTo(o.Seq - 1)
+	s.messages.SkipTo(s.Course().Offset + o.Seq - 1)
+	s.Course().Stored(o.Seq)
 	r.Timestamp = min(max(s.messages.Timestamp(o.Timestamp), command.MinOriginStamp)-int64(r.Slot), r.Timestamp)
 	result.Seq = s.accept(message, h, p, r)
 	if s.migration.Open {
@@ -123,10 +127,10 @@ func (s *Stream) takeForMirror(o *command.OriginCommand, message *Message, h *pu
 
 // skipMirror applies a skip command.
 func (s *Stream) skipMirror(seq uint64, result *Result) *server.ApiError {
-	if s.config.Mirror == nil || seq > validate.MaxSequence {
+	if s.config.Mirror == nil || seq > s.maxMirrorPosition() {
 		return server.NewJSStreamSequenceNotMatchError()
 	}
-	if s.messages.SkipTo(seq) {
+	if s.messages.SkipTo(s.Course().Offset + seq) {
 		s.touch()
 	}
 	result.Seq = s.messages.LastSeq()

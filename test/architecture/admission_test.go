@@ -23,8 +23,8 @@ var admissions = map[string]string{
 		OpStanAcks OpRemoveRanges Detach EndHost EndSession Unsubscribe Release Acks ForgetWill`,
 	"changes only fields of a fixed size": `OpPauseConsumer OpSkipTo OpReschedule OpNoteOffset OpHoldLetters OpNumberNotices OpNoteContact
 		OpAdoptOrigin OpResumeConsumer OpNoteBranch OpCountRefusals OpNoteSmallPull OpStanPresence OpStanLimit OpStanResend
-		OpSkipCopied Open Recovered`,
-	"adds to a list that has a bound": `OpNoteGap Report`,
+		OpSkipCopied OpPassOver OpHoldFeed Open Recovered`,
+	"adds to a list that has a bound": `OpNoteGap OpShiftMirror Report`,
 	"changes no state":                `OpReceipts OpUnawaited OpNoteWaitingWorker OpStanPing Sync Accepted`,
 	"comes from no client":            `OpLimitAccount OpDeclare OpDeclareNext OpReassign OpCorrectDate OpLoseMessage Restrict Bridge`,
 	"has kinds of its own":            `OpMQTT`,

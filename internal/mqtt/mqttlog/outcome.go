@@ -79,7 +79,10 @@ const (
 	ClientRejected // the client's PUBACK or PUBREC had a failure
 	Unqueued       // its stream cannot keep the message for a bridge, so it has crossed at most with QoS 0
 
-	lastCause = Unqueued
+	// This needs feature.RestoredMirrors.
+	BeforeRestore // a mirror has stored a command that may have reached the devices before a restore, or that is stale
+
+	lastCause = BeforeRestore
 )
 
 var causeNames = [...]string{
@@ -90,6 +93,7 @@ var causeNames = [...]string{
 	UnstoredWill: "unstored_will", NoLeader: "no_leader",
 	SessionExpired: "session_expired", RemovedFilter: "other_user_unsubscribed", SessionLimit: "session_limit",
 	Unstorable: "unstorable", ClientRejected: "rejected_by_client", Unqueued: "not_queued",
+	BeforeRestore: "before_restore",
 }
 
 // String returns the name that operators see.

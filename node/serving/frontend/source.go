@@ -22,6 +22,8 @@ type Source struct {
 	Stopped bool `json:"stopped,omitempty"`
 	// Incomplete is true for a mirror that copies, but cannot keep all messages of its origin. Stalled then says why.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// PassedOver counts the messages that a mirror has taken for old ones by their dates, after a restore of its origin. It is 0 a day later.
+	PassedOver uint64 `json:"passed_over,omitempty"`
 
 	// The last fields describe the messages that a source has passed over under this leader. They are 0 a day later, and if the
 	// stream intends that.

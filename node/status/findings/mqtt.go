@@ -50,6 +50,14 @@ type MQTTLoss struct {
 	HasSession bool          `json:"-"`
 }
 
+// Title names in a sentence who has had the loss. A mirror holds a command back from all clients at once.
+func (l *MQTTLoss) Title() string {
+	if l.Cause == mqttlog.BeforeRestore.String() {
+		return "the MQTT broker"
+	}
+	return l.MQTTClient.Title()
+}
+
 // Effect completes a sentence that begins with the client's title.
 func (l *MQTTLoss) Effect() string { return l.effect(l.Messages, "has", "was") }
 
@@ -60,6 +68,8 @@ func (l *MQTTLoss) effect(messages uint64, has, was string) string {
 	switch l.Cause { // a loss from JSON has no Kind
 	case mqttlog.RemovedFilter.String():
 		return fmt.Sprintf("%s lost %s to %s", has, counted(messages, "subscription"), l.Cause)
+	case mqttlog.BeforeRestore.String():
+		return fmt.Sprintf("%s kept %s of the hub from its devices, so that a restore repeats no old command (%s)", has, counted(messages, "message"), l.Cause)
 	case mqttlog.SessionExpired.String():
 		return fmt.Sprintf("%s expired as intended, with %s (%s)", has, counted(messages, "queued message"), l.Cause)
 	}

@@ -8,10 +8,11 @@ import (
 	"holdfast/internal/losscause"
 )
 
-// Skip describes the messages that one source has passed over. frontend.Source explains the numbers.
+// Skip describes the messages that one source or mirror has passed over. frontend.Source explains the numbers.
 type Skip struct {
 	Account, Stream, Origin          string
 	SkippedUpTo, Skipped, Duplicates uint64
+	PassedOver                       uint64
 }
 
 // namedSkips bounds the counts that the finding about one stream names.
@@ -40,7 +41,21 @@ func (known *skippingStreams) observe(s *Sample, add report) {
 	*known = present
 }
 
+// passedOverFinding is the finding of a mirror, which skips in no other way.
+func passedOverFinding(s *Skip) Finding {
+	return Finding{
+		Kind: SkippedMessages, Account: s.Account, Stream: s.Stream,
+		Cause: fmt.Sprintf("mirror %q of account %s has passed over %s of its restored or recreated origin %.100q, "+
+			"which it has copied before if their dates are right", s.Stream, s.Account, counted(s.PassedOver, "message"), s.Origin),
+		Remedy: "compare the mirror with its origin, above all if the origin's clock was wrong, and publish again what the mirror lacks; " +
+			"this finding ends a day after the last skip",
+	}
+}
+
 func skipFinding(stream streamName, skips []Skip) Finding {
+	if skips[0].PassedOver > 0 {
+		return passedOverFinding(&skips[0])
+	}
 	var starts, duplicates, remedies, causes []string
 	for _, s := range skips {
 		if s.SkippedUpTo > 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/consumerfilter"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -33,10 +34,22 @@ func (rc *receiver) firstWanted(s *machine.Stream) uint64 {
 	return max(rc.next, wire.FirstWanted(s, rc.contact))
 }
 
+// asksAgain reports whether the receiver is the mirror of an invited site, and has named a history that the stream does not share.
+// That mirror may know a better position, so only its next request shows what it lacks.
+func (rc *receiver) asksAgain(c *machine.Consumer) bool { return rc.startsOver && deliversToSite(c) }
+
+func deliversToSite(c *machine.Consumer) bool {
+	link, isInvited := sitelink.CopyOf(c.Stream().Name(), c.Name(), c.Config().DeliverSubject)
+	return isInvited && link.Direction == sitelink.ToSite
+}
+
 // missing returns the sequences that the receiver wants and cannot get from its consumer, or 0 twice. ResetTo
 // is where the consumer continues after a reset, or 0 if it is new.
 func (rc *receiver) missing(c *machine.Consumer, resetTo uint64) (first, last uint64) {
 	s := c.Stream()
+	if sitelink.IsBucket(s.Name()) && deliversToSite(c) { // the site gets the values that have replaced the others
+		return 0, 0
+	}
 	last = c.Confirmed()
 	if _, kept := s.Message(last); kept {
 		last = min(last, max(resetTo, 1)-1)

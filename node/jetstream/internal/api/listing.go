@@ -15,7 +15,7 @@ func (a *Service) listingHeader(requestHeader []byte, s *machine.Stream) []byte 
 	}
 	header := []byte(wire.HeaderLine)
 	switch rc := newReceiver(requestHeader, "", 0); {
-	case trunkOf(rc.identity) != s.Identity() || a.isAhead(rc, s, nil) || rc.datesDisagree(s):
+	case wire.TrunkOf(rc.identity) != s.Identity() || a.isAhead(rc, s, nil) || rc.datesDisagree(s):
 		header = wire.AppendLine(header, wire.ListingRefused, wire.RefusedHistory)
 	case a.Machine.Losses().Index != 0:
 		header = wire.AppendLine(header, wire.ListingRefused, wire.RefusedLosses)

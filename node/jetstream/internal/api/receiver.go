@@ -17,11 +17,8 @@ import (
 // notices that from the receiver's position. It then appends a branch to the identity for this receiver, so
 // that the receiver continues as after a founding. The origin accepts any branch of its identity.
 
-const (
-	branchSeparator = "."
-	// branchKey is in the metadata of a direct consumer whose receiver was told a branch.
-	branchKey = "_holdfast.branch"
-)
+// branchKey is in the metadata of a direct consumer whose receiver was told a branch.
+const branchKey = "_holdfast.branch"
 
 // receiver is a source or mirror, as its request for a consumer describes it.
 type receiver struct {
@@ -66,7 +63,7 @@ func newReceiver(header []byte, name string, start uint64) *receiver {
 	}
 	seq, identity, _ := strings.Cut(string(natsheader.Value(header, wire.FirstContact)), " ")
 	if next, ok := wire.ParseNumber([]byte(seq)); ok {
-		rc.contact, rc.holdfast = machine.Contact{Next: next, Identity: trunkOf(identity)}, true
+		rc.contact, rc.holdfast = machine.Contact{Next: next, Identity: wire.TrunkOf(identity)}, true
 	}
 	rc.returns = rc.identity != "" || rc.contact.Next > 0
 	return rc
@@ -75,7 +72,7 @@ func newReceiver(header []byte, name string, start uint64) *receiver {
 // identify compares the receiver's history with the stream's, and sets where it continues. Earlier is the
 // consumer that served the receiver last, or nil. It returns false if the stream never had the identity.
 func (a *Service) identify(rc *receiver, s *machine.Stream, earlier *machine.Consumer) (known bool) {
-	asked, trunk := rc.identity, trunkOf(rc.identity)
+	asked, trunk := rc.identity, wire.TrunkOf(rc.identity)
 	if len(asked) > wire.MaxIdentity {
 		trunk = ""
 	}
@@ -86,10 +83,10 @@ func (a *Service) identify(rc *receiver, s *machine.Stream, earlier *machine.Con
 		branch, rc.earlier = earlier.Branch(), earlier
 	}
 	// The receiver has taken nothing since its branch began, or it was restored from an older backup.
-	beforeBranch := branch.To != "" && (asked == branch.From || asked == trunkOf(branch.To))
+	beforeBranch := branch.To != "" && (asked == branch.From || asked == wire.TrunkOf(branch.To))
 	switch {
 	case current && !beforeBranch:
-	case trunkOf(branch.To) == s.Identity():
+	case wire.TrunkOf(branch.To) == s.Identity():
 		rc.identity = branch.To
 	default:
 		rc.identity = s.Identity()
@@ -110,12 +107,6 @@ func (a *Service) identify(rc *receiver, s *machine.Stream, earlier *machine.Con
 	return true
 }
 
-// trunkOf returns an identity without its branch.
-func trunkOf(identity string) string {
-	trunk, _, _ := strings.Cut(identity, branchSeparator)
-	return trunk
-}
-
 // identifyReset returns the receiver of a request to reset a consumer. A client's request says nothing about one.
 func (a *Service) identifyReset(header []byte, c *machine.Consumer) *receiver {
 	next, _ := wire.ParseNumber(natsheader.Value(header, wire.NextSequence))
@@ -134,10 +125,10 @@ func (rc *receiver) resumeAfter(shared uint64) {
 
 // branchOff lets a receiver continue that has messages of another history.
 func (a *Service) branchOff(rc *receiver, s *machine.Stream, asked string, shared uint64) {
-	a.Logger.Warn("this stream has lost messages that a source or mirror has copied, as when its store is put back from a copy; a source goes back and skips nothing, and a mirror stops",
+	a.Logger.Warn("this stream has lost messages that a source or mirror has copied, as when its store is put back from a copy; a source goes back and skips nothing, and a mirror stops unless it belongs to an invited site",
 		"stream", s.Name(), "receiver", rc.name, "copied_up_to", rc.last, "continues_at", shared+1)
 	branch := machine.ConsumerHash(asked, strconv.FormatUint(rc.last, 10), strconv.FormatInt(rc.lastDate, 10))
-	rc.identity, rc.next = s.Identity()+branchSeparator+branch, shared+1
+	rc.identity, rc.next = s.Identity()+wire.BranchSeparator+branch, shared+1
 	rc.newBranch = machine.Branch{From: asked, To: rc.identity, Shared: shared}
 	rc.resumeAfter(shared)
 }
@@ -194,7 +185,7 @@ func sharedWith(rc *receiver, s *machine.Stream, earlier *machine.Consumer) uint
 
 // branch returns the part of the receiver's identity that is its own, or "".
 func (rc *receiver) branch() string {
-	_, branch, _ := strings.Cut(rc.identity, branchSeparator)
+	_, branch, _ := strings.Cut(rc.identity, wire.BranchSeparator)
 	return branch
 }
 
@@ -247,7 +238,9 @@ func (a *Service) grant(r *call, result *machine.Result) {
 	a.consumers.Requested(c, max(rc.next, result.Seq, last+1)-1)
 	from, to = rc.lostBefore(c)
 	first, last = wire.JoinRanges(first, last, from, to)
-	a.reportGap(rc, c.Stream(), first, last)
+	if !rc.asksAgain(c) {
+		a.reportGap(rc, c.Stream(), first, last)
+	}
 	if !rc.identifies {
 		return
 	}

@@ -33,7 +33,7 @@ func (f *fetcher) doubtsAge(header []byte, date, now int64) bool {
 	}
 	historyEnd, feeds := f.stream.FeedsFrom(f.name)
 	_, expires := natsmap.MessageExpiry(header)
-	return (expires && (feeds || f.name != "")) || (historyEnd != 0 && now-age < historyEnd)
+	return (expires && (feeds || f.name != "")) || (historyEnd != 0 && now-age < historyEnd) || (f.holdEnd() != 0 && now-age < f.holdEnd())
 }
 
 // ageOf returns the nanoseconds since the origin has stored a message with that date.

@@ -6,8 +6,8 @@ import (
 	"holdfast/node/serving/frontend"
 )
 
-// storeCompletion completes the command that stores a fetched message. In the Waiter, Ref is the
-// *counter.Total that the message changes (or a nil one), and Number is the size in bytes.
+// storeCompletion completes a command of the fetcher, mostly one that stores a fetched message.
+// In the Waiter, Ref is the *counter.Total that the message changes (or a nil one), and Number is the size in bytes.
 type storeCompletion fetcher
 
 // Applied passes the result to the fetcher.

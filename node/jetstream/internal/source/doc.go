@@ -4,7 +4,8 @@
 // how a fetcher continues when its origin was recreated or restored, and gap.go reports the messages
 // that it can no longer get. skipped.go counts those that it passes over, and progress.go notices that it
 // stands still. A mirror that follows deletes also has a pruner (pruner.go). site.go has the
-// rules by which a hub collects from an invited site.
+// rules by which a hub collects from an invited site. The mirror of such a site goes on after a restore of the hub
+// (shift.go and outdated.go), and repeats no command after a restore of the site (hold.go).
 //
 // A [Set] owns the fetchers and their subscriptions. The position of each fetcher is part of the
 // replicated stream, so the next leader continues from it.

@@ -28,13 +28,13 @@ func (f *fetcher) awaitsBroker() bool {
 	return feeds && !f.set.Account.MQTT().IsOpen()
 }
 
-// fedPublishOf returns nil unless MQTT clients get a message. It has the subject under which it is stored, and the origin's date.
-func (f *fetcher) fedPublishOf(m machine.Message, qos byte, date int64) *fedPublish {
+// fedPublishOf returns nil unless MQTT clients get a message. It has the subject under which it is stored.
+func (f *fetcher) fedPublishOf(m machine.Message, qos byte, o *machine.Origin) *fedPublish {
 	historyEnd, feeds := f.stream.FeedsFrom(f.name)
 	if !feeds || f.awaitsBroker() {
 		return nil
 	}
-	isHistory := historyEnd != 0 && f.set.Node.Now()-f.ageOf(date) < historyEnd
+	isHistory := historyEnd != 0 && f.set.Node.Now()-f.ageOf(o.Stamp) < historyEnd
 	if isHistory || !f.isForDevices(&m) {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (f *fetcher) fedPublishOf(m machine.Message, qos byte, date int64) *fedPubl
 		c.Flags |= mqttlog.Retain | mqttlog.RetainedCopy | mqttlog.QueueCopy
 	}
 	lifetime, expires := natsmap.MessageExpiry(m.Header)
-	switch waited := f.waitedSeconds(m.Header, date); {
+	switch waited := f.waitedSeconds(m.Header, o.Stamp); {
 	case !expires:
 	case waited == 0 || waited < lifetime:
 		p.Header = natsmap.WithExpiry(m.Header, lifetime-waited)
@@ -62,6 +62,10 @@ func (f *fetcher) fedPublishOf(m machine.Message, qos byte, date int64) *fedPubl
 		c.Flags &^= mqttlog.Live | mqttlog.QueueCopy
 	default:
 		return nil
+	}
+	if f.isHeld(o) {
+		c.Flags |= mqttlog.Held
+		c.Flags &^= mqttlog.Live | mqttlog.QueueCopy
 	}
 	if c.Has(mqttlog.RetainedCopy) {
 		content := frontend.Message{Subject: p.Subject, Header: p.Header, Payload: p.Payload}

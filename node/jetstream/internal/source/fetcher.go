@@ -67,16 +67,18 @@ type fetcher struct {
 	filterHash string
 	former     *fetcher // whose consumer this one takes over; nil once the origin has granted it
 
-	adopted     string // the identity that a mirror has recorded or proposed
-	stopped     error  // why a mirror cannot continue
-	comparison  comparison
-	skipped     skipped
-	progress    progress
-	gaps        env.GapSeries
-	lastRefusal refusal
-	behindLast  uint64             // messages of the origin behind that of the last proposal
-	watch       *machine.LossWatch // nil unless the origin is read directly
-	reported    machine.Gap        // the last gap of that origin
+	adopted      string // the identity that a mirror has recorded or proposed
+	stopped      error  // why a mirror cannot continue
+	comparison   comparison
+	search       *search // nil unless the mirror is asking about its histories
+	hasBoundHold bool    // see boundHold; it lasts as long as the consumer
+	skipped      skipped
+	progress     progress
+	gaps         env.GapSeries
+	lastRefusal  refusal
+	behindLast   uint64             // messages of the origin behind that of the last proposal
+	watch        *machine.LossWatch // nil unless the origin is read directly
+	reported     machine.Gap        // the last gap of that origin
 
 	site    *site // nil unless the stream collects from an invited site
 	atLimit bool  // the last result of waitsForNextDay
@@ -120,6 +122,11 @@ func (f *fetcher) isBlocked() bool {
 	return full || f.stream.AwaitsOutbox() || f.set.Incomplete(f.stream)
 }
 
+// isStuck reports that the stream cannot store the next message. Dropping others may make room for it.
+func (f *fetcher) isStuck() bool {
+	return f.refused > 1 || !f.set.Admission.HasDiskFor(f.stream) || f.set.Admission.MemoryFull(f.stream)
+}
+
 // proposeFrom proposes a message of the origin. It reports false when the message
 // has to be fetched again later.
 func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload []byte) bool {
@@ -131,9 +138,10 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	if f.name == "" {
 		*o = f.set.publisher.CopySchedule(*o, target, header)
 	}
+	f.boundHold(o)
 	qos := f.qosOf(header) // a collected header no longer has it
 	header = f.collectedHeader(header, payload, o.Stamp)
-	fed := f.fedPublishOf(machine.Message{Subject: target, Header: header, Payload: payload}, qos, o.Stamp)
+	fed := f.fedPublishOf(machine.Message{Subject: target, Header: header, Payload: payload}, qos, o)
 	header = f.takenHeader(o, subject, f.withWaited(header, o.Stamp))
 	var total *counter.Total
 	if f.stream.Config().AllowMsgCounter && f.name != "" {
@@ -153,7 +161,7 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 		o.SaidA, o.SaidB = f.set.counters.Base(total)
 	}
 	slot := f.set.Batcher.Builder().StoreFrom(f.stream.Incarnation(), o, target, header, payload)
-	f.set.Batcher.Wait(frontend.Waiter{Completion: (*storeCompletion)(f), Ref: total, Number: uint64(size)}, nil)
+	f.await(size, total, wire.Receipt{Seq: o.Seq, Date: o.Stamp, Filters: f.filterHash})
 	f.feed(fed)
 	if total != nil {
 		f.set.counters.Proposed(total, slot)
@@ -162,11 +170,16 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	if f.pruner != nil {
 		f.pruner.copied(o, f.set.Node.Now())
 	}
-	f.proposed = append(f.proposed, wire.Receipt{Seq: o.Seq, Date: o.Stamp, Filters: f.filterHash})
 	f.previous, f.behindLast = o.Seq, o.Pending
+	return true
+}
+
+// await counts the last command of the batch as a proposal in flight. Its arguments are zero unless it stores a message.
+func (f *fetcher) await(size int, total *counter.Total, receipt wire.Receipt) {
+	f.set.Batcher.Wait(frontend.Waiter{Completion: (*storeCompletion)(f), Ref: total, Number: uint64(size)}, nil)
+	f.proposed = append(f.proposed, receipt)
 	f.inFlight++
 	f.bytes += size
-	return true
 }
 
 // overhead returns the bytes that a proposal adds to its message.
@@ -235,7 +248,7 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 	var originSeq uint64 // 0 if it is unknown
 	if len(f.proposed) > 0 {
 		originSeq = f.proposed[0].Seq
-		if stored {
+		if stored && isMessage(f.proposed[0]) {
 			f.receipt = f.proposed[0]
 		}
 		f.proposed = f.proposed[1:]

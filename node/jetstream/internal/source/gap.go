@@ -13,6 +13,9 @@ import (
 // reportGap reports the messages that the origin has removed before the fetcher could copy them.
 // It takes the response that grants a consumer, and the result of firstWantedRemote.
 func (f *fetcher) reportGap(header []byte, info *server.ConsumerInfo, wanted uint64) {
+	if f.isBucket() && f.isInvitedMirror() { // a hub of release 1.1 names the replaced values
+		return
+	}
 	first, last, told := wire.ParsePair(natsheader.Value(header, wire.Missing))
 	// nats-server and release 0.4 do not name the gap, but their consumer begins behind it. That proves no loss
 	// with a filter, or where later messages replace earlier ones.

@@ -16,7 +16,7 @@ import (
 // An origin gets a new identity when it is recreated, and when its cluster is restored or founded again. A
 // source then continues where both identities part, or starts again if the origin cannot tell where. A mirror
 // keeps the origin's sequences, so it continues only if the origin shares all of them. Otherwise it stops
-// and keeps its messages, which may exist nowhere else.
+// and keeps its messages, which may exist nowhere else. The mirror of an invited site shifts instead (shift.go).
 
 var (
 	errRecreated = errors.New("the origin was recreated; back up this mirror, then delete it and create it again")
@@ -25,7 +25,7 @@ var (
 
 // mirrored returns the identity under which a mirror has copied, or "" if it can follow any origin.
 func (f *fetcher) mirrored() string {
-	if f.stream.LastSeq() == 0 {
+	if f.stream.LastSeq() == 0 && !f.mayShift() { // a mirror that shifts must remember even an empty history
 		return ""
 	}
 	identity, _, _ := f.stream.Mirrored()
@@ -116,6 +116,12 @@ func (f *fetcher) warnOfRestart() {
 		"stream", f.stream.Name(), "source", f.source.Name)
 }
 
+// copiesBucketAgain reports whether a shift has taken the mirror of a bucket back to the start. Only the payload of its reset
+// then names the position, because an origin of release 1.1 would report the replaced values as a gap.
+func (f *fetcher) copiesBucketAgain() bool {
+	return f.previous == 0 && f.stream.Course().Kept > 0 && f.isBucket()
+}
+
 // requestHeader returns the header of the request for a consumer.
 func (f *fetcher) requestHeader() []byte {
 	level, mirrors, resets := f.remote.level, f.name == "", f.source.Consumer != nil
@@ -129,7 +135,7 @@ func (f *fetcher) requestHeader() []byte {
 	if level >= 5 || mirrors && (resets || f.identity != "") {
 		header = wire.AppendLine(header, server.JSStreamIdentity, f.identity)
 	}
-	if resets || f.again {
+	if (resets || f.again) && !f.copiesBucketAgain() {
 		header = wire.AppendNumberLine(header, wire.NextSequence, f.next)
 	}
 	if resets || f.again || f.identity != "" {
@@ -139,7 +145,7 @@ func (f *fetcher) requestHeader() []byte {
 		}
 		header = wire.AppendPairLine(header, wire.LastCopied, seq, uint64(date))
 	}
-	if contact := f.stream.FirstContact(f.name); contact.Next > 0 {
+	if contact := f.stream.FirstContact(f.name); contact.Next > 0 && !f.copiesBucketAgain() {
 		header = wire.AppendLine(header, wire.FirstContact, fmt.Sprint(contact.Next, " ", contact.Identity))
 	}
 	// A stream whose last message is older than itself was restored. Its source may have copied the older messages before the backup.

@@ -12,6 +12,13 @@ import (
 // A mirror cannot store a message below its last sequence. So it never gets back what it has dropped before its origin
 // was restored, or what its own limits have removed. The counts of each round show such a lack, and the status names it.
 
+// regainsByCopying reports whether the bucket of an invited site has to copy its restored origin again, although it has continued
+// there. A purge takes no sequence, so only the counts show that the restore has undone one. This happens once for each restore.
+func (p *pruner) regainsByCopying(origin *server.StreamInfo) bool {
+	count, _ := p.lacking(origin)
+	return count > 0 && p.stream.Course().HasContinued && p.isBucket() && p.isFollowing()
+}
+
 // compareCounts takes the origin's response to the round's first request.
 func (p *pruner) compareCounts(origin *server.StreamInfo) {
 	lack := ""
@@ -66,7 +73,7 @@ func (p *pruner) expiredEarly(origin *server.StreamInfo) uint64 {
 	case own.AllowMsgTTL && theirs.AllowMsgTTL: // any message may have a TTL
 		return origin.State.Msgs
 	case own.MaxAge > 0 && p.set.Time().Sub(origin.State.FirstTime) >= own.MaxAge:
-		first := p.stream.State().FirstSeq
+		first := p.firstCompared()
 		return first - min(first, origin.State.FirstSeq)
 	}
 	return 0

@@ -16,6 +16,7 @@ type lineWatch struct {
 	terms       wire.LineTerms // of the request
 	request     string         // its subject
 	flowSubject string         // of the last flow control request that had a known subscriber
+	hasReached  bool           // the origin's API has had a known subscriber since the consumer was granted
 	lookedAt    int64
 	seenAt      int64 // when flowSubject last had a subscriber that is known to be the consumer
 	lapsedAt    int64 // when flowSubject last had no subscriber
@@ -71,6 +72,20 @@ func (f *fetcher) watchLine(now int64) {
 	} else if terms != w.terms && terms != none && w.terms != none {
 		f.broken = true
 		f.schedule()
+	}
+}
+
+// watchOutage lets a mirror that may shift give up its consumer when the origin goes away. The origin may return from a drill
+// with its former store, whose consumer would go on if its sequences happen to fit. Only a new request compares the identities.
+func (f *fetcher) watchOutage() {
+	r := f.remote
+	if r == nil || r.state != remoteFollowing || f.broken || !f.mayShift() {
+		return
+	}
+	if f.set.Bus.Interest(r.line.request) {
+		r.line.hasReached = true
+	} else if r.line.hasReached {
+		f.failAttempt(lostContact)
 	}
 }
 

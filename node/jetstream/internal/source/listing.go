@@ -41,10 +41,20 @@ type answer struct {
 
 func (p *pruner) infoSubject() string { return originSubject(p.source, "STREAM.INFO."+p.source.Name) }
 
+func (p *pruner) beginRequest(next step, wanted page, now int64) {
+	p.step, p.page, p.deadline = next, wanted, now+answerTimeout
+	p.position, p.offset = p.stream.MirrorPosition(), p.stream.Course().Offset
+}
+
+// firstCompared returns the origin's sequence from which the mirror has messages of the present history.
+func (p *pruner) firstCompared() uint64 {
+	course := p.stream.Course()
+	return max(p.stream.State().FirstSeq, course.Kept+1) - course.Offset
+}
+
 // ask requests the origin's counts, and its sequences from a sequence on unless that is 0.
 func (p *pruner) ask(next step, from uint64, now int64) {
-	p.step, p.deadline, p.position = next, now+answerTimeout, p.stream.LastSeq()
-	p.page = page{next: from}
+	p.beginRequest(next, page{next: from}, now)
 	request := wire.ListingRequest{From: from, Position: p.position, Filters: p.filters}
 	if p.remote == nil {
 		p.askDirectly(request, now)
@@ -59,8 +69,7 @@ func (p *pruner) ask(next step, from uint64, now int64) {
 
 // askForSubjects is ask for an origin that cannot list its sequences.
 func (p *pruner) askForSubjects(now int64) {
-	p.step, p.deadline, p.position = listing, now+answerTimeout, p.stream.LastSeq()
-	p.page = page{next: 1, ofSubjects: true}
+	p.beginRequest(listing, page{next: p.firstCompared(), ofSubjects: true}, now)
 	request := server.JSApiStreamInfoRequest{SubjectsFilter: ">"}
 	if len(p.filters) == 1 {
 		request.SubjectsFilter = p.filters[0]
@@ -143,13 +152,17 @@ func (p *pruner) take(a *answer, now int64) {
 
 func (p *pruner) takeCounts(a *answer, now int64) {
 	p.origin = counts{a.info.State.Msgs, a.info.State.LastSeq}
+	if p.regainsByCopying(&a.info) {
+		p.proposeShift(&machine.Shift{Previous: p.previous, To: machine.History{Identity: p.identity}, Parts: true, Left: p.stream.Course().Left})
+		return
+	}
 	p.compareCounts(&a.info)
 	switch {
 	case !p.needsListing():
 		p.problem = nil
 		p.abandon()
 	case a.listing != nil:
-		p.ask(listing, max(p.stream.State().FirstSeq, 1), now)
+		p.ask(listing, p.firstCompared(), now)
 	case len(p.transforms) > 0 || p.stream.Config().SubjectTransform != nil:
 		p.fail(errTransforms)
 	case !p.subjectsFit(a.info.State.NumSubjects):

@@ -10,7 +10,8 @@ import (
 
 // A mirror that follows deletes compares itself with its origin now and then, in rounds. A round asks for the
 // origin's counts. Unless they prove that nothing has gone, it goes on to list the origin (listing.go), and drops
-// the messages that the listing lacks (sweep.go). This file says when a round runs, and how it ends.
+// the messages that the listing lacks (sweep.go). This file says when a round runs, and how it ends. All sequences are the origin's.
+// A round leaves out the messages that the mirror has kept from other histories.
 
 const (
 	// settleTime passes before the round that a copied message or a reconnect causes. A client that replaces an
@@ -68,7 +69,8 @@ type round struct {
 	inbox    string // for the response
 
 	origin     counts                              // from the first response
-	position   uint64                              // the mirror's last sequence at the last request
+	position   uint64                              // of the mirror at the last request
+	offset     uint64                              // of the mirror at that time
 	held       struct{ messages, subjects uint64 } // by the mirror at the first request
 	page       page
 	listed     int  // bytes of the listings
@@ -114,13 +116,8 @@ func (p *pruner) tick(now int64) {
 	}
 }
 
-// isStuck reports that the mirror cannot store the next message. Dropping others may make room for it.
-func (p *pruner) isStuck() bool {
-	return p.refused > 1 || !p.set.Admission.HasDiskFor(p.stream) || p.set.Admission.MemoryFull(p.stream)
-}
-
 func (p *pruner) isDue(now int64) bool {
-	if p.stopped != nil || now < p.notBefore || p.stream.LastSeq() == 0 {
+	if p.stopped != nil || now < p.notBefore || p.stream.MirrorPosition() == 0 || p.hasOutdated() {
 		return false
 	}
 	if p.isStuck() {
@@ -205,12 +202,12 @@ func (p *pruner) timeOut(now int64) {
 
 // needsListing reports whether the origin's counts leave room for a message that has gone.
 func (p *pruner) needsListing() bool {
-	unchanged := p.origin == p.compared && p.stream.LastSeq() == p.comparedTo
+	unchanged := p.origin == p.compared && p.stream.MirrorPosition() == p.comparedTo
 	staysEqual := p.wasEqual && p.origin == countsOf(p.stream)
 	return !unchanged && !staysEqual && p.stream.State().Msgs > 0
 }
 
-func countsOf(s *machine.Stream) counts { return counts{s.State().Msgs, s.LastSeq()} }
+func countsOf(s *machine.Stream) counts { return counts{s.State().Msgs, s.MirrorPosition()} }
 
 // finish ends a round that has got its responses.
 func (p *pruner) finish(now int64) {
@@ -246,7 +243,7 @@ func (p *pruner) copied(o *machine.Origin, now int64) {
 
 // advance continues a round whose work is local.
 func (p *pruner) advance(now int64) {
-	if p.step == holding && p.caughtUpAt >= p.page.heldUntil && p.stream.LastSeq() >= p.caughtUpAt {
+	if p.step == holding && p.caughtUpAt >= p.page.heldUntil && p.stream.MirrorPosition() >= p.caughtUpAt {
 		p.sweepPage(false)
 	}
 	if p.step == sweeping {

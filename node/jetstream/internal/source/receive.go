@@ -64,6 +64,13 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 		f.retryRemote()
 		return
 	}
+	if f.hold() == machine.HoldUnread {
+		f.takeFloor(info.AckFloor.Stream)
+		return
+	}
+	if f.shifts(m.Header, info.Delivered.Stream, now) {
+		return
+	}
 	wanted := f.firstWantedRemote(m.Header)
 	if !f.identifyRemote(m.Header, now) {
 		return
@@ -252,7 +259,9 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 	f.lag = max(pending, 1) - 1
 	f.clearStall()
 	from := machine.Origin{Seq: a.StreamSeq, Stamp: a.Timestamp, Pending: pending}
-	f.proposeFrom(&from, string(subject), m.Header, m.Payload)
+	if !f.passesOver(&from) {
+		f.proposeFrom(&from, string(subject), m.Header, m.Payload)
+	}
 	f.clock.hasBacklog = pending > 0
 }
 

@@ -112,6 +112,10 @@ func (f *fetcher) remoteDue(now int64) bool {
 func (f *fetcher) advanceRemote(now int64) {
 	r := f.remote
 	f.sendFlowResponses()
+	if f.needsHoldTime() {
+		f.proposeHold(f.hold(), 0)
+	}
+	f.dropOutdated(now)
 	if f.remoteDue(now) && r.state != remoteIdle {
 		if r.state == remoteAsking {
 			r.fails++
@@ -133,6 +137,7 @@ func (f *fetcher) advanceRemote(now int64) {
 			pause = 0 // the timeout has served as the pause
 		}
 		f.failComparison()
+		f.search = nil
 		f.endRemote()
 		r.retryAt = max(r.requestedAt+pause, f.retryAt, f.progress.resumeAt)
 	}
@@ -187,8 +192,8 @@ func (f *fetcher) stopReceiving(subject string) {
 // requestConsumer asks the origin's API for a consumer that starts at the fetcher's position.
 func (f *fetcher) requestConsumer(now int64) {
 	r := f.remote
-	f.broken = false
-	f.previous = f.stream.State().LastSeq
+	f.broken, f.hasBoundHold = false, false
+	f.previous = f.stream.MirrorPosition()
 	if f.name != "" {
 		taken, identity := f.stream.Taken(f.name)
 		f.again = f.again && (taken == 0 || identity != f.identity)
@@ -214,10 +219,22 @@ func (f *fetcher) requestConsumer(now int64) {
 		f.requestCreation(nil, f.comparisonRequest())
 	} else if c := f.source.Consumer; c != nil {
 		r.deliver = c.DeliverSubject
-		f.requestOrigin("CONSUMER.RESET."+f.source.Name+"."+c.Name, c.Name, f.requestHeader(), f.resetBody())
+		header, body := f.resetRequest()
+		f.requestOrigin("CONSUMER.RESET."+f.source.Name+"."+c.Name, c.Name, header, body)
 	} else {
 		f.requestCreation(f.withReceipt(f.requestHeader()), f.sourcingRequest())
 	}
+}
+
+// resetRequest returns the next request to reset the consumer that the configuration names.
+func (f *fetcher) resetRequest() (header, body []byte) {
+	switch {
+	case f.hold() == machine.HoldUnread:
+		return nil, nil
+	case f.search != nil:
+		return f.search.questionHeader(), nil
+	}
+	return f.requestHeader(), f.resetBody()
 }
 
 // requestCreation asks the origin's API to create a consumer.

@@ -330,13 +330,14 @@ func (fs *Set) Tick(now int64) {
 	for _, f := range fs.all {
 		f.adopt()
 		f.watchLine(now)
+		f.watchOutage()
 		f.reportWhileWaiting()
 		fs.ProposeGrowth(&f.gaps, now)
 		f.followConfig()
 		if f.pruner != nil {
 			f.pruner.tick(now)
 		}
-		if f.retryAt != 0 && f.retryAt <= now || f.remote != nil && f.remoteDue(now) {
+		if f.retryAt != 0 && f.retryAt <= now || f.remote != nil && (f.remoteDue(now) || f.needsHoldTime() || f.hasOutdated()) {
 			f.schedule()
 		}
 	}

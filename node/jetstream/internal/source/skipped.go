@@ -135,6 +135,7 @@ func (f *fetcher) intends(cause string) bool {
 // describeSkipped adds the counts that an operator should see.
 func (f *fetcher) describeSkipped(state *frontend.Source, now int64) {
 	s := &f.skipped
+	state.PassedOver = f.stream.PassedOver(now)
 	if now-s.startedAt < skipLifetime && !f.intends(losscause.SourceStart) {
 		state.SkippedUpTo, state.Skipped = s.upTo, s.beforeStart
 	}

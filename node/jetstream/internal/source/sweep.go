@@ -70,15 +70,16 @@ func (p *pruner) nextDrops() (drops []machine.Drop) {
 		return true
 	}
 	for steps := maxScanSteps; steps > 0 && pg.next <= pg.end && len(drops) < maxDrops; steps-- {
-		stored, found, next := p.stream.Seek(pg.next, noteSubject, 1)
-		pg.next = next
-		if !found || stored.Seq > pg.end {
+		stored, found, next := p.stream.Seek(p.offset+pg.next, noteSubject, 1)
+		pg.next = next - p.offset
+		seq := stored.Seq - p.offset
+		if !found || seq > pg.end {
 			continue
 		}
-		for len(runs) > 0 && runs[0][1] < stored.Seq {
+		for len(runs) > 0 && runs[0][1] < seq {
 			runs = runs[1:]
 		}
-		inRun := len(runs) > 0 && runs[0][0] <= stored.Seq
+		inRun := len(runs) > 0 && runs[0][0] <= seq
 		if inRun && !pg.ofSubjects {
 			pg.next = runs[0][1] + 1
 			continue
@@ -87,20 +88,28 @@ func (p *pruner) nextDrops() (drops []machine.Drop) {
 		if inRun && !subjectGone {
 			continue
 		}
-		last, _ := p.stream.LastOfLiteral(subject)
-		isValue := last.Seq == stored.Seq
-		if isValue && pg.sparesValues && !subjectGone {
+		if pg.sparesValues && !subjectGone && p.isValue(stored, subject) {
 			p.incomplete = true
 			continue
 		}
-		drop := machine.Drop{Seq: stored.Seq}
-		if isValue && strings.HasPrefix(p.stream.Name(), bucketPrefix) {
-			drop.Announce = !p.set.consumers.IsMarker(stored.Location)
-			steps -= readSteps
-		}
-		drops = append(drops, drop)
+		drop, cost := p.dropOf(stored, subject)
+		drops, steps = append(drops, drop), steps-cost
 	}
 	return drops
+}
+
+// isValue reports whether a message is the last one of its subject.
+func (f *fetcher) isValue(stored machine.Stored, subject string) bool {
+	last, _ := f.stream.LastOfLiteral(subject)
+	return last.Seq == stored.Seq
+}
+
+// dropOf returns the drop of a message, and the steps that it has cost. Watchers learn of the end of a key that had a value.
+func (f *fetcher) dropOf(stored machine.Stored, subject string) (drop machine.Drop, steps int) {
+	if !strings.HasPrefix(f.stream.Name(), bucketPrefix) || !f.isValue(stored, subject) {
+		return machine.Drop{Seq: stored.Seq}, 0
+	}
+	return machine.Drop{Seq: stored.Seq, Announce: !f.set.consumers.IsMarker(stored.Location)}, readSteps
 }
 
 // dropCompletion completes the command that drops messages. In the Waiter, Number is that of the round.
@@ -114,7 +123,7 @@ func (c *dropCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.R
 		p.abandon()
 	default:
 		if result.Seq > 0 {
-			p.page.next = result.Seq
+			p.page.next = result.Seq - p.offset
 		}
 		p.step = sweeping
 		p.schedule()

@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"fmt"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -49,6 +50,15 @@ func IdentityIn(header []byte) string {
 		return ""
 	}
 	return string(identity)
+}
+
+// BranchSeparator stands between an identity and the branch that an origin has added for one receiver.
+const BranchSeparator = "."
+
+// TrunkOf returns an identity without its branch.
+func TrunkOf(identity string) string {
+	trunk, _, _ := strings.Cut(identity, BranchSeparator)
+	return trunk
 }
 
 // AppendPairLine appends a header line with two numbers.

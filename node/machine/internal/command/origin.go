@@ -13,10 +13,10 @@ type Origin struct {
 	// Source is the SourceName of the source; empty for a mirror.
 	Source string
 	// Previous is the origin's sequence of the message that was copied before this one. For a
-	// mirror it is the mirror's own last sequence.
+	// mirror it is the mirror's position.
 	Previous uint64
 	// Seq is the message's sequence at the origin, above Previous. A mirror stores
-	// it under the same.
+	// it under the same, plus the offset of its shifts.
 	Seq uint64
 	// Stamp is the message's time at the origin, in nanoseconds since 1970. A mirror keeps it
 	// unless it is in the future. A value below 65,536 counts as 65,536.
@@ -68,7 +68,7 @@ func (b *Batch) StoreFrom(stream Incarnation, o *Origin, subject, header, payloa
 	return b.Publish(stream, subject, header, payload)
 }
 
-// SkipTo advances the last sequence of a mirror to seq, over messages that its origin has removed.
+// SkipTo advances the position of a mirror to the origin's sequence seq, over messages that its origin has removed.
 func (b *Batch) SkipTo(stream Incarnation, seq uint64) int {
 	return b.add(OpSkipTo, binary.AppendUvarint(stream.append(nil), seq))
 }

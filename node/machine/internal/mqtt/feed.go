@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/ram"
 	"holdfast/protocol"
@@ -74,6 +75,11 @@ func (all *Accounts) EndHistory(stream command.Incarnation, source string) {
 		f.historyEnds[source] = 0
 		all.touch(f)
 	}
+}
+
+// CountHeld counts a message that a stream has stored, and that its hold has kept from the clients.
+func (r *Registry) CountHeld(stream string) {
+	r.countReported([]mqttlog.Reported{{Cause: mqttlog.BeforeRestore, Detail: "a message of the stream " + stream, Messages: 1}})
 }
 
 func (f *Feed) encode() []byte {

@@ -2,6 +2,7 @@ package sources
 
 import (
 	"encoding/binary"
+	"math"
 
 	"holdfast/protocol"
 )
@@ -12,7 +13,11 @@ import (
 type Identities struct {
 	renewals []renewal // oldest first
 	Mirrored Mirrored
+	Course   Course
 }
+
+// courseMark takes the place of a renewal's sequence, and says that a Course follows. No flag of a stream is left for it.
+const courseMark = math.MaxUint64
 
 // renewal is the end of one identity and the start of the next.
 type renewal struct {
@@ -26,7 +31,7 @@ func (r renewal) identity(first string) string { return ShortHash(first + r.foun
 // Mirrored is what a mirror knows of its origin.
 type Mirrored struct {
 	Identity string // empty if unknown
-	Seq      uint64 // of the last copied message; 0 if unknown
+	Seq      uint64 // the origin's sequence of the last copied message; 0 if unknown
 	Stamp    int64  // that message's date at the origin, in nanoseconds since 1970
 }
 
@@ -56,10 +61,13 @@ func (ids *Identities) Former(first, identity string) (last, confirmed uint64, o
 }
 
 // IsZero reports whether nothing is recorded.
-func (ids *Identities) IsZero() bool { return len(ids.renewals) == 0 && ids.Mirrored == Mirrored{} }
+func (ids *Identities) IsZero() bool {
+	return len(ids.renewals) == 0 && ids.Mirrored == Mirrored{} && ids.Course.isZero()
+}
 
 // Append encodes the record for a checkpoint. It appends nothing for the zero value.
 // A renewal with unconfirmed messages takes two items of the list. The second has the same founding and the lower sequence.
+// From level 12 on, a Course may be the first item.
 func (ids *Identities) Append(dst []byte) []byte {
 	if ids.IsZero() {
 		return dst
@@ -71,7 +79,12 @@ func (ids *Identities) Append(dst []byte) []byte {
 			items = append(items, renewal{last: r.confirmed, founding: r.founding})
 		}
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(items)))
+	if ids.Course.isZero() {
+		dst = binary.AppendUvarint(dst, uint64(len(items)))
+	} else {
+		dst = binary.AppendUvarint(dst, uint64(1+len(items)))
+		dst = ids.Course.append(binary.AppendUvarint(dst, courseMark))
+	}
 	for _, r := range items {
 		dst = binary.LittleEndian.AppendUint64(binary.AppendUvarint(dst, r.last), uint64(r.founding))
 	}
@@ -83,6 +96,10 @@ func (ids *Identities) Append(dst []byte) []byte {
 func (ids *Identities) Restore(r *protocol.Reader) {
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
 		seq := r.Uvarint()
+		if seq == courseMark {
+			ids.Course = readCourse(r)
+			continue
+		}
 		founding := protocol.AttemptID(r.Uint64())
 		if at := len(ids.renewals) - 1; at >= 0 && ids.renewals[at].founding == founding && seq < ids.renewals[at].last {
 			ids.renewals[at].confirmed = seq

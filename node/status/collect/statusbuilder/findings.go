@@ -161,7 +161,7 @@ func stoppedMirrors(sources []nodestatus.SourceStatus) (stopped []findings.Mirro
 
 func skipsOf(sources []nodestatus.SourceStatus) (skips []findings.Skip) {
 	for _, s := range sources {
-		if s.SkippedUpTo == 0 && s.Duplicates == 0 {
+		if s.SkippedUpTo == 0 && s.Duplicates == 0 && s.PassedOver == 0 {
 			continue
 		}
 		if s.API != "" {
@@ -169,6 +169,7 @@ func skipsOf(sources []nodestatus.SourceStatus) (skips []findings.Skip) {
 		}
 		skips = append(skips, findings.Skip{
 			Account: s.Account, Stream: s.Stream, Origin: s.Origin, SkippedUpTo: s.SkippedUpTo, Skipped: s.Skipped, Duplicates: s.Duplicates,
+			PassedOver: s.PassedOver,
 		})
 	}
 	return skips
