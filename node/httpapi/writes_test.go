@@ -187,7 +187,7 @@ func TestTheExamplesOfTheManualWork(t *testing.T) {
 	page, err := os.ReadFile("../../docs/develop/http.md")
 	must(t, err)
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	equal(t, "examples", len(blocks), 3)
+	equal(t, "examples", len(blocks), 4)
 	for _, block := range blocks {
 		var want string
 		for line := range strings.Lines(block[1]) {
@@ -196,6 +196,7 @@ func TestTheExamplesOfTheManualWork(t *testing.T) {
 			}
 		}
 		command := exec.Command("sh", "-ec", block[1])
+		command.Dir = t.TempDir()
 		command.Env = []string{"PATH=" + os.Getenv("PATH"), "API=https://" + r.HTTPAddr().String() + "/v1", "LOGIN=app:p", "CURL_CA_BUNDLE=" + certificate}
 		got, err := command.CombinedOutput()
 		if err != nil || string(got) != want {

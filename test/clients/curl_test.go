@@ -15,8 +15,8 @@ func TestCurlWorksAsTheManualSays(t *testing.T) {
 	s := secureSite()
 	api := s.consoleURL() + "/v1"
 	examples := codeBlocks(t, "http.md", "curl -s")
-	if len(examples) != 3 {
-		t.Fatalf("http.md has %d examples, want 3", len(examples))
+	if len(examples) != 4 {
+		t.Fatalf("http.md has %d examples, want 4", len(examples))
 	}
 	whoAmI := func(t *testing.T, l login) *program {
 		return start(t, l.variables(), curl, "-sS", "--fail", "-u", l.user+":"+l.password, api+"/user")
@@ -33,7 +33,7 @@ func TestCurlWorksAsTheManualSays(t *testing.T) {
 					want += output
 				}
 			}
-			got := start(t, append(l.variables(), "API="+api), "sh", "-ec", example).succeeds()
+			got := start(t, append(l.variables(), "API="+api), "sh", "-ec", "cd "+t.TempDir()+"\n"+example).succeeds()
 			if got != want {
 				t.Errorf("%s\nprints\n%s", example, got)
 			}

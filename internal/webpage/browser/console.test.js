@@ -42,7 +42,7 @@ visit.step("a stream's messages are found by page, subject, sequence and time", 
   await shows(desk, firstRow, '"order":48269');
   await desk.getByLabel("Order").selectOption("oldest");
   await desk.getByLabel("From sequence").fill("5");
-  await desk.getByLabel("Subject, with").fill("orders.north.*");
+  await desk.getByLabel("Subjects, with").fill("orders.north.*");
   await desk.keyboard.press("Enter");
   await shows(desk, firstRow, '"order":48206');
   await desk.locator("[name=subject]:focus").waitFor();

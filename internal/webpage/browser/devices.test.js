@@ -29,6 +29,7 @@ const tables = `
   name = "READINGS"
   subjects = ["plant.*.temperature"]
   max_msgs = 20
+  metadata = { "holdfast.record_sender" = "true" }
   consumer = [{ name = "historian" }]
 `;
 const markupLevel = markup.replaceAll("/", "");
@@ -176,6 +177,50 @@ visit.step("the page follows what devices publish at any member, retained or not
   const [download] = await Promise.all([desk.waitForEvent("download"), desk.getByRole("button", { name: "Download" }).first().click()]);
   assert.equal(readFileSync(await download.path(), "utf8"), "boost");
   await meter.leave();
+});
+
+visit.step("a topic leads to the plot of its readings", async () => {
+  const { desk } = visit;
+  for (const celsius of [-18.5, 4.5, -19]) await boiler.publish("plant/freezer/temperature", JSON.stringify({ celsius, door: "=1+1", [markup]: 7 }));
+  await desk.goto(`${visit.url}/#/topics/topic?topic=plant/boiler/temperature`);
+  await follow(desk, "Plot");
+  await shows(desk, ".legend", "plant.boiler.temperature: celsius60 to 72");
+  await desk.getByLabel("Subjects, with").fill("plant/#");
+  await desk.keyboard.press("Enter");
+  await shows(desk, ".note", "write plant.>");
+  await desk.getByLabel("Subjects, with").fill(" plant.boiler.*  plant.freezer.temperature");
+  await desk.keyboard.press("Enter");
+  await visit.both("plot", ".legend", "60 to 72plant.freezer.temperature: celsius-19 to 4.5");
+  const { top, bottom, lines } = await desk.locator("#readings svg").evaluate((plot) => ({
+    ...plot.getBoundingClientRect().toJSON(), lines: [...plot.querySelectorAll("g:has(> .line)")].map((line) => line.getBoundingClientRect().toJSON()),
+  }));
+  assert.ok(top < lines[0].top && lines[0].bottom < lines[1].top && lines[1].top < lines[1].bottom && lines[1].bottom < bottom, JSON.stringify(lines));
+  await follow(desk, markup);
+  await visit.both("plot-markup", ".legend", `${markup}7`);
+  await shows(desk, ".note", "leaves out 13 messages");
+  await press(desk, "List");
+  await visit.both("senders", firstRow, "plant.freezer.temperaturesensor (client boiler-1)");
+  await follow(desk, "16");
+  await shows(desk, "dl", "Sendersensor (client boiler-1)");
+});
+
+visit.step("a range of time is listed, and downloaded in the form of the browser's language", async () => {
+  for (const [locale, row] of Object.entries({ "en-GB": /,plant\.freezer\.temperature,sensor \(client boiler-1\),.*,-18\.5,'=1\+1\r\n/, "de-DE": /;-18,5;'=1\+1\r\n/ })) {
+    const page = await visit.open("streams/READINGS", "operator", { locale });
+    await page.getByLabel("Until time").fill("2020-01-01T05:30");
+    await press(page, "Show");
+    await shows(page, "main", "No message");
+    assert.match(page.url(), /until=2020-01-01T00%3A00/);
+    await page.getByLabel("Until time").fill("2200-01-01T00:00");
+    await page.getByLabel("Subjects, with").fill("plant.freezer.*");
+    await page.getByLabel("JSON fields").fill("celsius, door");
+    const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Download")]);
+    const file = readFileSync(await download.path(), "utf8");
+    assert.match(file, /^\ufefftime(.*\r\n){4}$/);
+    assert.match(file, row);
+    assert.equal(download.suggestedFilename(), "READINGS.csv");
+    await page.close();
+  }
 });
 
 visit.step("the page names the members whose devices it cannot follow", async () => {

@@ -11,8 +11,8 @@ import { h } from "../static/dom.js";
  * @param {Params} params
  */
 export function address(names, params = {}) {
-  const given = Object.entries(params).filter(([, value]) => value || value === 0);
-  const query = new URLSearchParams(given.map(([key, value]) => [key, String(value)])).toString();
+  const given = Object.entries(params).flatMap(([key, values]) => [values].flat().map((value) => [key, value])).filter(([, value]) => value || value === 0);
+  const query = new URLSearchParams(given.map(([key, value]) => [String(key), String(value)])).toString();
   return names.map(encodeURIComponent).join("/") + (query && `?${query}`);
 }
 

@@ -2,14 +2,16 @@
 
 import { h, name } from "../static/dom.js";
 import { bytes } from "../static/format.js";
-import { get } from "./api.js";
+import { Refusal, get } from "./api.js";
+import { download } from "./download.js";
 import { aboutLetter, isLetter, letterButtons, letterFacts, selection } from "./letters.js";
-import { go, link } from "./links.js";
+import { address, go, link } from "./links.js";
 import { decode, payloadSection, preview } from "./payload.js";
-import { field, figures, form, heading, localTime, pager, set, tab, table, when } from "./widgets.js";
+import { plotSection } from "./plot.js";
+import { errorText, field, figures, form, heading, localTime, pager, set, tab, table, when } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
-/** @import { Message, Page, Route, Stream, View } from "./types.js" */
+/** @import { Message, Page, Params, Route, Stream, View } from "./types.js" */
 
 /**
  * @param {string} label
@@ -21,21 +23,52 @@ const choice = (label, key, chosen, ...options) =>
   h("label", "narrow", h("small", "", label),
     set(h("select", "", ...options.map(([value, text]) => set(h("option", "", text), { value, selected: value === chosen }))), { name: key }));
 
-/** @param {Route} route */
-function filters({ names, query }) {
+/**
+ * Returns the parameters with which the node selects the same messages for a list, a plot and a file.
+ * @param {Route["query"]} query
+ */
+const rangeOf = ({ subject, since, until }) => ({ subject: subject?.split(" "), since, until });
+
+/**
+ * Saves all selected messages as a spreadsheet, with the decimal separator of the browser's language.
+ * @param {string} stream
+ * @param {Route["query"]} query
+ */
+function downloadSheet(stream, query) {
+  const decimal = (1.5).toLocaleString(navigator.language).includes(",") ? "comma" : "point";
+  return download(address(["streams", stream, "messages"], { ...rangeOf(query), fields: query.fields, format: "csv", decimal }), `${stream}.csv`);
+}
+
+/**
+ * @param {Route} route
+ * @param {string} stream
+ */
+function filters({ names, query }, stream) {
   const submit = (/** @type {(field: string) => string} */ text) => {
-    const seq = text("seq").trim(), time = seq || !text("time") ? "" : new Date(text("time")).toISOString();
-    go(names, { subject: text("subject").trim(), seq, time, order: text("order"), limit: text("limit") });
+    const time = (/** @type {string} */ key) => text(key) && new Date(text(key)).toISOString();
+    const chosen = { subject: text("subject").trim(), since: time("since"), until: time("until"), fields: text("fields").trim() };
+    if (text("download")) downloadSheet(stream, chosen);
+    else go(names, { ...chosen, ...(text("plot") ? { plot: 1 } : { seq: text("seq").trim(), order: text("order"), limit: text("limit") }) });
   };
+  const timeField = (/** @type {string} */ label, /** @type {string} */ key) =>
+    field(label, { name: key, type: "datetime-local", step: "1", max: "2261-01-01T00:00", value: localTime(query[key] ?? "") });
+  const action = (/** @type {string} */ label, /** @type {string} */ key) => set(h("button", "", label), { name: key, value: "1" });
   const live = link(names, { subject: query.subject, live: query.live ? null : 1 }, "Live");
   live.className = "live";
-  return form("tools", submit,
-    field("Subject, with * or >", { name: "subject", type: "search", value: query.subject, pattern: "\\s*[^\\s.]+(\\.[^\\s.]+)*\\s*" }),
+  // The Enter key presses the first button, which keeps the kind of view.
+  const views = query.plot ? [action("Plot", "plot"), action("List", "show")] : [action("Show", "show"), action("Plot", "plot")];
+  const paging = query.plot ? [] : [
     set(field("From sequence", { name: "seq", inputmode: "numeric", pattern: "\\s*[1-9]\\d{0,17}\\s*", value: query.seq }), { class: "narrow" }),
-    field("From time", { name: "time", type: "datetime-local", step: "1", value: localTime(query.time ?? "") }),
     choice("Order", "order", query.order, ["newest", "Newest first"], ["oldest", "Oldest first"]),
     choice("Rows", "limit", query.limit, ["50", "50"], ["1000", "1,000"]),
-    h("div", "actions", set(h("button", "", "Show"), { name: "show" }), tab(live, !!query.live)));
+  ];
+  return form("tools", submit,
+    field("Subjects, with * or >", { name: "subject", type: "search", value: query.subject }),
+    timeField("From time", "since"),
+    timeField("Until time", "until"),
+    field("JSON fields to plot or download", { name: "fields", type: "search", placeholder: "celsius, battery.volts", value: query.fields }),
+    ...paging,
+    h("div", "actions", ...views, action("Download", "download"), !query.plot && tab(live, !!query.live)));
 }
 
 /**
@@ -44,19 +77,34 @@ function filters({ names, query }) {
  * @returns {Promise<Child[]>}
  */
 export async function messagesTab(route, { config }) {
-  const { subject, seq, time, order = "newest", limit, live } = route.query;
+  const section = route.query.plot ? plotSection : listSection;
+  const content = await section(route, config.name, rangeOf(route.query)).catch((error) => {
+    if (!(error instanceof Refusal && error.status === 400)) throw error;
+    return [h("p", "card note", errorText(error))]; // the form stays, so that the user can correct it
+  });
+  return [filters(route, config.name), ...content];
+}
+
+/**
+ * @param {Route} route
+ * @param {string} stream
+ * @param {Params} range selects the messages
+ * @returns {Promise<Child[]>}
+ */
+async function listSection(route, stream, range) {
+  const { seq, order = "newest", limit, live } = route.query;
   /** @type {Page<Message>} */
-  const page = await get(route, ["streams", config.name, "messages"], { subject, seq, time, order, limit, preview: 200 });
+  const page = await get(route, ["streams", stream, "messages"], { ...range, seq, order, limit, preview: 200 });
   const letters = page.items.filter(isLetter);
-  const picker = letters.length > 0 && !live && selection(config.name, letters);
+  const picker = letters.length > 0 && !live && selection(stream, letters);
   return [
-    filters(route),
     picker && picker.bar,
     table(page.items, live ? "Waiting for a message." : "No message.",
       picker && [picker.all, "pick", picker.box],
-      ["Seq", "", (m) => link(["streams", config.name, "messages", m.seq], {}, String(m.seq))],
-      ["Time", "optional muted", (m) => when(m.time)],
+      ["Seq", "", (m) => link(["streams", stream, "messages", m.seq], {}, String(m.seq))],
+      ["Time", "optional muted", (m) => when(m.origin_time ?? m.time)],
       [letters.length > 0 ? "Original subject" : "Subject", "subject", (m) => h("bdi", "clipped", isLetter(m) ? aboutLetter(m, "Subject") : m.subject)],
+      page.items.some((m) => m.sender) && ["Sender", "subject optional", (m) => h("bdi", "clipped", m.sender)],
       letters.length > 0 && ["Reason", "half", (m) => h("bdi", "clipped reason", aboutLetter(m, "Reason"))],
       ["Data", letters.length > 0 ? "half optional" : "wide", preview],
       ["Size", "number optional muted", (m) => bytes(m.size)]),
@@ -81,7 +129,8 @@ export async function messageView(route, stream, seq) {
     content: [
       heading([link(["streams"], {}, "Streams"), link(["streams", stream], {}, name(stream))], title,
         ...(isLetter(message) ? letterButtons(stream, () => [message], () => go(["streams", stream])) : [])),
-      figures(["Subject", sameSubject], ["Stored", when(message.time)], ["Size", bytes(message.size)]),
+      figures(["Subject", sameSubject], !!message.sender && ["Sender", name(message.sender)],
+        !!message.origin_time && ["First stored", when(message.origin_time)], ["Stored", when(message.time)], ["Size", bytes(message.size)]),
       isLetter(message) && letterFacts(message),
       ...payloadSection(route, "Data", decode(message.data), `${stream}-${message.seq}.bin`),
       h("h2", "", "Headers"),

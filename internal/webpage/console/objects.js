@@ -2,28 +2,12 @@
 
 import { name } from "../static/dom.js";
 import { bytes } from "../static/format.js";
-import { get, send } from "./api.js";
-import { announce } from "./dialogs.js";
+import { get } from "./api.js";
+import { download } from "./download.js";
 import { address, link } from "./links.js";
-import { save } from "./payload.js";
-import { button, errorText, heading, pager, search, set, table, twoLines, when } from "./widgets.js";
+import { button, heading, pager, search, set, table, twoLines, when } from "./widgets.js";
 
 /** @import { Page, Route, StoredObject, View } from "./types.js" */
-
-/**
- * @param {string} store
- * @param {string} object
- */
-async function download(store, object) {
-  announce("Downloading…");
-  try {
-    const response = await send(address(["objects", store, object]), {});
-    save(await response.blob(), object.split("/").at(-1) ?? "");
-    announce("Downloaded.");
-  } catch (error) {
-    announce(`The download failed. ${errorText(error)}`, "bad");
-  }
-}
 
 /**
  * @param {Route} route
@@ -43,7 +27,8 @@ export async function objectsView(route, store) {
         ["Size", "number", (object) => (object.options?.link ? "link" : bytes(object.size))],
         ["Stored", "number optional muted", (object) => when(object.mtime)],
         ["", "number", (object) =>
-          set(button("Download", "", () => download(store, object.name)), { "aria-label": `Download ${object.name}` })]),
+          set(button("Download", "", () => download(address(["objects", store, object.name]), object.name.split("/").at(-1) ?? "")),
+            { "aria-label": `Download ${object.name}` })]),
       pager(route, page),
     ],
   };

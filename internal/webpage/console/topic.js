@@ -9,7 +9,7 @@ import { decode, payloadSection } from "./payload.js";
 import { gaps, latest, watch } from "./watch.js";
 import { ago, button, figures, heading, twoLines, when } from "./widgets.js";
 
-/** @import { Retained, Route, View } from "./types.js" */
+/** @import { Page, Retained, Route, View } from "./types.js" */
 
 /** A larger retained message is not loaded every second. */
 const mostFollowedBytes = 64 * 1024;
@@ -66,6 +66,11 @@ export async function topicView(route, mayAct) {
   const retained = await get(route, ["retained"], { topic }).catch((error) => {
     if (!(error instanceof Refusal && error.status === 404)) throw error;
   });
+  /** @type {Page<{stream: string, subject: string}>} */
+  const stored = await get(route, ["topics", "streams"], { topic }).catch((error) => {
+    if (error instanceof Refusal && error.status === 400) return { items: [] }; // the topic has no subject
+    throw error;
+  });
   const last = latest(retained, live), follows = (retained?.size ?? 0) <= mostFollowedBytes;
   // The stored copy of a retained message may be some seconds behind, but it is never cut short.
   const kept = last?.isRetained && decode(last.data).length === last.size ? last : retained;
@@ -78,6 +83,8 @@ export async function topicView(route, mayAct) {
       last
         ? figures(["Last message", follows ? ago(last.time) : when(last.time)], ["Size", bytes(last.size)], ["Retained", retained ? twoLines("yes", `QoS ${retained.qos}`) : "no"])
         : h("p", "card note", "This topic has no retained message that you may see. Its next message will appear here."),
+      ...stored.items.map(({ stream, subject }) => h("p", "note", "The stream ", name(stream), " stores this topic: ",
+        link(["streams", stream, "messages"], { subject }, "Messages"), " · ", link(["streams", stream, "messages"], { subject, plot: 1 }, "Plot"))),
       last && !last.isRetained && messageSection(route, "Last message", last, level),
       kept && messageSection(route, "Retained message", kept, level),
     ],

@@ -4,7 +4,7 @@
 /** @import { Point, Summary } from "../static/types.js" */
 
 /** @typedef {number | string} Seq a string if a number would round it */
-/** @typedef {Record<string, Seq | null | undefined>} Params those without a value are left out */
+/** @typedef {Record<string, Seq | string[] | null | undefined>} Params those without a value are left out, and a list repeats its name */
 /**
  * @template T
  * @typedef {{items: T[], next?: Seq}} Page
@@ -26,7 +26,10 @@
 
 /** @typedef {{user: string, account: string, admin: boolean, node: string, cluster: string}} User */
 /** @typedef {{stream: string, seq: Seq, duplicate?: boolean}} Ack */
-/** @typedef {{seq: Seq, time: string, subject: string, headers?: Record<string, string[]>, size: number, data: string}} Message */
+/**
+ * @typedef {{seq: Seq, time: string, origin_time?: string, subject: string, sender?: string, headers?: Record<string, string[]>,
+ *   size: number, data: string}} Message
+ */
 /** @typedef {{key: string, revision: Seq, time: string, deleted?: boolean, size: number, data: string}} Revision */
 /** @typedef {{name: string, description?: string, size: number, mtime: string, options?: {link?: object}}} StoredObject */
 /**

@@ -47,7 +47,7 @@ export function form(classes, submit, ...children) {
   const element = /** @type {HTMLFormElement} */ (h("form", classes, ...children));
   element.addEventListener("submit", (event) => {
     event.preventDefault();
-    const data = new FormData(element);
+    const data = new FormData(element, event.submitter);
     submit((key) => String(data.get(key) ?? ""), data);
   });
   return element;
@@ -79,8 +79,8 @@ export const heading = (trail, title, ...actions) =>
  */
 export const tab = (element, current) => set(element, { "aria-current": current && "page" });
 
-/** @param {[string, Child][]} pairs */
-export const figures = (...pairs) => h("dl", "card numbers", ...pairs.map(([term, value]) => fact(term, value)));
+/** @param {([string, Child] | false)[]} pairs */
+export const figures = (...pairs) => h("dl", "card numbers", ...pairs.map((pair) => pair && fact(...pair)));
 
 /**
  * @template T

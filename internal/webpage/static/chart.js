@@ -9,6 +9,12 @@ import { clock, dayOf, moment } from "./format.js";
 /** @typedef {{axis: (values: number[]) => Axis, tick: (n: number) => string, value: (n: number) => string}} Scale */
 /** @typedef {{time: number, tone: Tone, text: string}} Mark */
 /** @typedef {{start: number, end: number, points: Point[], last?: Point, marks: Mark[], cursor?: number}} Scene times are in milliseconds */
+/** @typedef {{from: number, to: number}} Span */
+/**
+ * @typedef {Pick<Scene, "start" | "end" | "marks" | "cursor"> & {values: number[], gaps: Span[], when: string,
+ *   legend: {label: string, tone: Tone, text: string}[],
+ *   lines: (x: (time: number) => number, y: (value: number) => number, bottom: number) => Element[]}} Picture
+ */
 
 /** In pixels. */
 const margin = { left: 52, right: 6, top: 16, bottom: 22 }, tickSpacing = 64, narrowestGap = 3, slope = 2;
@@ -47,52 +53,67 @@ export function logarithmic(values) {
   };
 }
 
-/** A plot with a legend. The legend shows the latest values, or those at the cursor. */
+/**
+ * An axis between two round numbers around the values. It need not include zero.
+ * @param {number[]} values at least one
+ * @returns {Axis}
+ */
+export function spanning(values) {
+  const lowest = Math.min(...values), highest = Math.max(...values);
+  const least = Math.max(highest / 4 - lowest / 4, Math.abs(highest) * 1e-9) || 1, power = 10 ** Math.floor(Math.log10(least));
+  const step = power * ([1, 2, 5].find((each) => each * power >= least) ?? 10);
+  const low = Math.ceil(lowest / step) - 1, high = Math.floor(highest / step) + 1;
+  return { ticks: Array.from({ length: high - low + 1 }, (_, i) => (low + i) * step), place: (value) => (value / step - low) / (high - low) };
+}
+
+/** The axes, gaps, marks and legend of a plot. Its caller supplies the lines. */
 export class Chart {
-  /** @type {Scene | undefined} */
-  #scene;
+  /** @type {Picture | undefined} */
+  #picture;
   #when = h("span", "when");
   #legend = h("dl", "legend");
 
   /**
    * @param {string} id
    * @param {string} title
-   * @param {Series[]} series
    * @param {Scale} scale
    */
-  constructor(id, title, series, scale) {
-    this.series = series;
+  constructor(id, title, scale) {
     this.scale = scale;
     this.plot = svg("svg", { role: "img", "aria-label": `${title} over time` });
     this.element = h("figure", "card chart", h("figcaption", "", h("h3", "", title), this.#when), this.#legend, this.plot);
     this.element.id = id;
-    new ResizeObserver(() => this.#scene && this.show(this.#scene)).observe(this.plot);
+    new ResizeObserver(() => this.#picture && this.draw(this.#picture)).observe(this.plot);
   }
 
   /**
-   * Returns the time under the pointer.
-   * @param {PointerEvent} event
+   * Reports the time under the pointer whenever it moves, and undefined when it leaves.
+   * @param {(time: number | undefined) => void} moved
    */
-  timeAt({ clientX }) {
-    const { left, width } = this.plot.getBoundingClientRect(), { start = 0, end = 0 } = this.#scene ?? {};
-    const fraction = (clientX - left - margin.left) / (width - margin.left - margin.right);
-    return start + (end - start) * Math.min(1, Math.max(0, fraction));
+  followPointer(moved) {
+    const point = (/** @type {PointerEvent} */ { clientX }) => {
+      const { left, width } = this.plot.getBoundingClientRect(), { start = 0, end = 0 } = this.#picture ?? {};
+      const fraction = (clientX - left - margin.left) / (width - margin.left - margin.right);
+      moved(start + (end - start) * Math.min(1, Math.max(0, fraction)));
+    };
+    this.plot.addEventListener("pointerdown", point);
+    this.plot.addEventListener("pointermove", point);
+    this.plot.addEventListener("pointerleave", () => moved(undefined));
   }
 
-  /** @param {Scene} scene */
-  show(scene) {
-    this.#scene = scene;
-    const { start, end, points, marks, cursor } = scene, { width, height } = this.plot.getBoundingClientRect();
+  /** @param {Picture} picture */
+  draw(picture) {
+    this.#picture = picture;
+    const { start, end, marks, cursor } = picture, { width, height } = this.plot.getBoundingClientRect();
     const right = width - margin.right, bottom = height - margin.bottom;
     if (right <= margin.left) return; // the chart is hidden
-    const axis = this.scale.axis(this.series.flatMap((series) => points.flatMap((point) => series.value(point) ?? [])));
-    const drawn = this.series.filter((series) => !series.quiet || points.some(series.value));
+    const axis = this.scale.axis(picture.values);
     const x = (/** @type {number} */ time) => right - ((end - time) / (end - start)) * (right - margin.left);
     const y = (/** @type {number} */ value) => bottom - axis.place(value) * (bottom - margin.top);
     const visibleMarks = new Map(marks.map((mark) => [Math.round(x(mark.time)), mark])); // the last in each column
 
     update(this.plot,
-      svg("g", {}, ...gaps(scene).map(([from, to]) =>
+      svg("g", {}, ...picture.gaps.map(({ from, to }) =>
         svg("rect", { class: "gap", x: x(from), width: Math.max(narrowestGap, x(to) - x(from)), y: margin.top, height: bottom - margin.top },
           svg("title", {}, `No record from ${moment(from)} to ${moment(to)}`)))),
       svg("g", {}, ...axis.ticks.flatMap((value) => [
@@ -101,18 +122,45 @@ export class Chart {
       ])),
       svg("g", {}, ...timeTicks(start, end, (right - margin.left) / tickSpacing).filter((time) => x(time) < width - tickSpacing / 3).map((time) =>
         svg("text", { x: x(time), y: height - 5, "text-anchor": "middle" }, clock(time) === "00:00" ? dayOf(time) : clock(time)))),
-      svg("g", {}, ...drawn.toReversed().map((series) => lines(points, series, x, y, bottom))),
+      svg("g", {}, ...picture.lines(x, y, bottom)),
       svg("g", {}, ...[...visibleMarks.values()].map(({ time, tone, text }) =>
         svg("path", { class: `mark ${tone}`, d: `M${x(time).toFixed(1)} ${margin.top - 3}l-4-7h8z` }, svg("title", {}, text)))),
       cursor !== undefined && svg("line", { class: "cursor", x1: x(cursor), x2: x(cursor), y1: margin.top, y2: bottom }));
+    update(this.#when, picture.when);
+    update(this.#legend, ...picture.legend.map(({ label, tone, text }) => h("div", tone, h("dt", "", label), h("dd", "", text))));
+  }
+}
 
+/** A plot of the node's history. The legend shows the latest values, or those at the cursor. */
+export class HistoryChart extends Chart {
+  /**
+   * @param {string} id
+   * @param {string} title
+   * @param {Series[]} series
+   * @param {Scale} scale
+   */
+  constructor(id, title, series, scale) {
+    super(id, title, scale);
+    this.series = series;
+  }
+
+  /** @param {Scene} scene */
+  show(scene) {
+    const { start, end, points, marks, cursor } = scene;
+    const drawn = this.series.filter((series) => !series.quiet || points.some(series.value));
     const isNow = cursor === undefined || cursor > (points.at(-1)?.time ?? end);
     const picked = isNow ? scene.last : points.find((point) => point.from <= cursor && cursor <= point.time);
-    update(this.#when, isNow ? "now" : `${picked ? "" : "no record at "}${moment(cursor)}`);
-    update(this.#legend, ...this.series.map(({ label, tone, value }) => {
-      const n = picked && value(picked);
-      return h("div", tone, h("dt", "", label), h("dd", "", n === undefined ? "–" : this.scale.value(n)));
-    }));
+    this.draw({
+      start, end, marks, cursor,
+      values: this.series.flatMap((series) => points.flatMap((point) => series.value(point) ?? [])),
+      gaps: gaps(scene),
+      lines: (x, y, bottom) => drawn.toReversed().map((series) => lines(points, series, x, y, bottom)),
+      when: isNow ? "now" : `${picked ? "" : "no record at "}${moment(cursor)}`,
+      legend: this.series.map(({ label, tone, value }) => {
+        const n = picked && value(picked);
+        return { label, tone, text: n === undefined ? "–" : this.scale.value(n) };
+      }),
+    });
   }
 }
 
@@ -123,7 +171,7 @@ export class Chart {
  * @param {number} most
  */
 function timeTicks(start, end, most) {
-  const step = tickSteps.find((each) => (end - start) / each <= most) ?? 10 * day, ticks = [];
+  const step = tickSteps.find((each) => (end - start) / each <= most) ?? 10 * day * Math.ceil((end - start) / most / (10 * day)), ticks = [];
   // The date counts in minutes of the user's zone, so a tick stays round when summer time begins.
   const date = new Date(start);
   for (date.setHours(0, 0, 0, 0); date.getTime() <= end; date.setMinutes(date.getMinutes() + step / minute)) {
@@ -135,11 +183,11 @@ function timeTicks(start, end, most) {
 /**
  * Returns the times between points of which the node has no record.
  * @param {Scene} scene
- * @returns {[number, number][]}
+ * @returns {Span[]}
  */
 const gaps = ({ start, points }) => points.flatMap((point, i) => {
   const before = points[i - 1]?.time ?? start;
-  return point.from > before ? [[before, point.from]] : [];
+  return point.from > before ? [{ from: before, to: point.from }] : [];
 });
 
 /**

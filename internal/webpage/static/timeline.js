@@ -1,6 +1,6 @@
 // Shows what has happened in a span of time: the plots, and below them the events that are marked on them.
 
-import { Chart, binary, linear, logarithmic } from "./chart.js";
+import { HistoryChart, binary, linear, logarithmic } from "./chart.js";
 import { h, prose, update } from "./dom.js";
 import { eventList, marksOf } from "./events.js";
 import { bytes, compact, count, decimal, latency } from "./format.js";
@@ -21,23 +21,23 @@ const eventsRenewMs = 4000, eventsOfEachMember = 500, eventsAtFirst = 8;
 const rates = { axis: linear, tick: compact, value: decimal };
 
 const newCharts = () => ({
-  mqtt: new Chart("mqtt", "MQTT messages per second", [
+  mqtt: new HistoryChart("mqtt", "MQTT messages per second", [
     { label: "Received", tone: "accent", value: (point) => point.mqtt_received, filled: true },
     { label: "Sent", tone: "info", value: (point) => point.mqtt_sent },
   ], rates),
-  clients: new Chart("clients", "Clients", [
+  clients: new HistoryChart("clients", "Clients", [
     { label: "Connected", tone: "accent", value: (point) => point.clients, filled: true },
   ], { ...rates, value: count }),
-  streams: new Chart("rate", "Stream messages per second", [
+  streams: new HistoryChart("rate", "Stream messages per second", [
     { label: "Published", tone: "accent", value: (point) => point.publishes, filled: true },
     { label: "Delivered", tone: "info", value: (point) => point.deliveries, quiet: true },
     { label: "Acked", tone: "violet", value: (point) => point.acks, quiet: true },
     { label: "Refused", tone: "bad", value: (point) => point.refusals, quiet: true },
   ], rates),
-  space: new Chart("space", "Used space", [
+  space: new HistoryChart("space", "Used space", [
     { label: "This node's store", tone: "accent", value: (point) => point.store_bytes, filled: true },
   ], { axis: binary, tick: bytes, value: bytes }),
-  latency: new Chart("latency", "Latency", [
+  latency: new HistoryChart("latency", "Latency", [
     { label: "Mean commit", tone: "accent", value: (point) => point.commit?.mean },
     { label: "Slowest", tone: "violet", value: (point) => point.commit?.longest },
     { label: "Mean sync", tone: "info", value: (point) => point.sync?.mean },
@@ -76,11 +76,10 @@ export class Timeline {
     }
     Object.assign(this.#choices, { role: "group", ariaLabel: "Time span" });
     for (const chart of Object.values(this.#charts)) {
-      const point = (/** @type {PointerEvent} */ event) => {
-        this.#cursor = event.type === "pointerleave" ? undefined : chart.timeAt(event);
+      chart.followPointer((time) => {
+        this.#cursor = time;
         this.#draw();
-      };
-      for (const type of /** @type {const} */ (["pointerdown", "pointermove", "pointerleave"])) chart.plot.addEventListener(type, point);
+      });
     }
     this.#more.addEventListener("click", () => {
       this.#shownEvents = Infinity;
