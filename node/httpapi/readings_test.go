@@ -148,7 +148,7 @@ func TestReadingsNeedTheRightToRead(t *testing.T) {
 	})
 	for target, want := range map[string]string{
 		"streams/R/messages?format=csv&fields=t&decimal=comma": "\ufefftime;subject;sender;sequence;arrival;t\r\n" +
-			"2025-03-04T00:00:00.000Z;r.a;anna;1;2025-03-04T01:00:00.000Z;-18,5\r\n",
+			"2025-03-04T00:00:00.000Z;r.a;anna;1;2025-03-04T01:00:00.000Z;\"-18,5\"\r\n",
 		"streams/R/messages?until=2025-03-04T00:01Z": `"time":"2025-03-04T01:00:00Z","origin_time":"2025-03-04T00:00:00Z","subject":"r.a","sender":"anna"`,
 		"streams/R/plot?fields=t":                    `"min":-18.5,"max":-18.5`,
 	} {

@@ -25,9 +25,9 @@ func valueCells(t *testing.T, fields Fields, decimalComma bool, payload string) 
 
 func TestNumbersStayNumbersAndTextIsNoFormula(t *testing.T) {
 	for _, c := range []struct{ payload, point, comma string }{
-		{"-18.5", "-18.5", "-18,5"},
-		{"\ufeff -18.5\r\n", "-18.5", "-18,5"},
-		{"+1.5e-3", "+1.5e-3", "+1,5e-3"},
+		{"-18.5", "-18.5", `"-18,5"`},
+		{"\ufeff -18.5\r\n", "-18.5", `"-18,5"`},
+		{"+1.5e-3", "+1.5e-3", `"+1,5e-3"`},
 		{"1.2.3", "1.2.3", "1.2.3"},
 		{"-1+2", "'-1+2", "'-1+2"},
 		{"=1+1", "'=1+1", "'=1+1"},
@@ -63,7 +63,7 @@ func TestFieldsFindValuesInJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	for payload, want := range map[string]string{
-		`{"t": -18.5, "air": {"pm2.5": "7.5"}, "list": [1, true], "id": 12345678901234567890, "note": "=\u00e9", "none": null}`: `-18,5;7,5;true;12345678901234567890;'=é;;;"{""pm2.5"": ""7.5""}"`,
+		`{"t": -18.5, "air": {"pm2.5": "7.5"}, "list": [1, true], "id": 12345678901234567890, "note": "=\u00e9", "none": null}`: `"-18,5";"7,5";true;12345678901234567890;'=é;;;"{""pm2.5"": ""7.5""}"`,
 
 		`{"t": 1`: ";;;;;;;",
 		`5`:       ";;;;;;;",

@@ -74,7 +74,7 @@ func (s *Sheet) valueCell(value string) string {
 	case !isNumber:
 		return textCell(value)
 	case s.decimalComma:
-		return strings.Replace(number, ".", ",", 1)
+		return keepWhole(strings.Replace(number, ".", ",", 1))
 	}
 	return number
 }
@@ -93,10 +93,14 @@ func textCell(text string) string {
 	if strings.ContainsRune("=+-@＝＋－＠", first) {
 		text = "'" + text
 	}
-	// LibreOffice splits at all three separators by default, so a formula could begin after one that is not ours.
-	// The writer puts a cell with a CR in quotes, and drops the CR.
-	if strings.ContainsAny(text, ",;\t") {
-		text += "\r"
+	return keepWhole(text)
+}
+
+// keepWhole makes the writer quote a cell that has any common separator. LibreOffice splits at all three by default.
+// So -18,5 would become two numbers, and a formula could begin in the middle of a text.
+func keepWhole(cell string) string {
+	if strings.ContainsAny(cell, ",;\t") {
+		return cell + "\r" // the writer quotes a cell with a CR, and drops the CR
 	}
-	return text
+	return cell
 }
