@@ -82,7 +82,29 @@ func TestMessagesThatANewUserLeavesBehindAreNamedUntilItMayReadThem(t *testing.T
 	if err := s.Reload(); err != nil {
 		t.Fatal(err)
 	}
+	s.run(0, strings.Fields("sessions delete valve$user:new --yes"), "the session is deleted")
 	s.connect("new", valve).Gets("t/cmd open")
+	s.awaitNoFinding()
+}
+
+func TestBothSessionsOfAMovedDeviceAreNamedWhileTheyQueueForNobody(t *testing.T) {
+	t.Parallel()
+	s := startLoneDeviceSite(t, "authorization { users: [{user: old, password: p}, {user: new, password: p, permissions: {subscribe: {deny: t.secret}}}] }\n")
+	valve := mqttclient.Options{ID: "valve", Persistent: true}
+	s.connect("old", valve).Subscribes(1, "t/#").Leaves()
+	s.connect("new", valve).Subscribes(1, "news").Leaves()
+	s.connect("old", valve) // the common session is in use, as it is with release 1.1
+	plant := s.connect("old", mqttclient.Options{ID: "plant"})
+	plant.Publishes(1, "news", "1")
+	s.awaitOnly("mqtt_left_messages", `"valve$user:new"`, "1 waiting message", `the other session "valve"`)
+	moved := s.connect("new", valve)
+	moved.Gets("news 1")
+	s.awaitNoFinding()
+
+	s.connect("old", valve).Leaves()
+	plant.Publishes(1, "t/cmd", "2")
+	moved.Gets("t/cmd 2")
+	s.carryOut(s.awaitOnly("mqtt_left_messages", "1 waiting message", `the other session "valve$user:new"`))
 	s.awaitNoFinding()
 }
 

@@ -56,6 +56,16 @@ func (r Rights) Allow(pattern string) Rights { return r + Rights("+"+pattern+" "
 // Deny appends a rule that forbids them.
 func (r Rights) Deny(pattern string) Rights { return r + Rights("-"+pattern+" ") }
 
+// Patterns returns the pattern of each rule.
+func (r Rights) Patterns() (patterns []string) {
+	for rule := range strings.SplitSeq(string(r), " ") {
+		if rule != "" {
+			patterns = append(patterns, rule[1:])
+		}
+	}
+	return patterns
+}
+
 // Permit reports whether the user may read a subject.
 func (r Rights) Permit(subject string) bool {
 	for rest := string(r); rest != ""; {

@@ -22,6 +22,7 @@ type greeting struct {
 	will    *packet.Will
 	// expectedBytes is the most that its session's filters will take; see arrivals.go.
 	expectedBytes int64
+	inherited     []mqttlog.Subscription // see strangers.go
 }
 
 func (h *host) addConnection(link device.Link, clientID string, version packet.Version) *conn {
@@ -71,7 +72,7 @@ func (h *host) connect(in *device.Input) {
 
 	refusal := h.checkConnect(c)
 	if refusal == nil {
-		h.chooseSession(c)
+		h.chooseSession(c, login.CleanStart)
 	}
 	command := c.connectCommand()
 	// Even a connect without an expiry may continue a stored session.
@@ -270,6 +271,7 @@ func (h *host) accept(c *conn, resumed bool) {
 	h.beginOrder(c)
 	isBarred := h.awaitWill(c)
 	isLogged := c.logged
+	h.inherit(c, greeting.inherited)
 	if len(greeting.early) > 0 {
 		h.deliver(c) // as if the client had waited
 	}

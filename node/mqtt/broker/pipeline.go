@@ -86,6 +86,8 @@ func (h *host) advance(c *conn) {
 func (h *host) finish(c *conn, r *request) {
 	response := packet.Packet{Type: r.response, ID: r.id, Reason: r.reason}
 	switch {
+	case r.filters != nil && r.filters.isInherited:
+		return
 	case r.filters != nil:
 		response.Reasons = r.filters.reasons
 		h.startReplays(c, r.filters.replays)

@@ -4,37 +4,54 @@ import (
 	"cmp"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/mqtt/packet"
 	"holdfast/node/machine"
 )
 
-// The rule: while messages wait in a session, a user without a claim to them can neither take nor erase them. Such a stranger is
-// not refused, because it may be the device itself, with a new user. It gets a session of its own.
+// The rule: a user without a claim to the messages that wait in a session can neither take nor erase them. And no user continues
+// subscriptions that queue for another user what it may not read. Such a stranger is not refused, because it may be the device itself,
+// with a new user. It gets a session of its own, with the subscriptions that it may have, and keeps that session.
 //
 // The log, the other members and the operators know that session and its connection as ID$user:NAME. So it needs no other state.
 
+// maxJudged bounds the waiting messages that one connect visits on the loop.
+const maxJudged = 4096
+
 // chooseSession gives a new connection the ID of its session.
-func (h *host) chooseSession(c *conn) {
-	login, common := c.link.Login().User, h.registry().Session(c.clientID)
-	if c.line != nil || c.terms.isNamedByHost || (common != nil && h.hasUsed(login, common)) {
+func (h *host) chooseSession(c *conn, isClean bool) {
+	if c.line != nil || c.terms.isNamedByHost {
 		return
 	}
+	login := c.link.Login().User
 	ownID := c.clientID + mqttlog.UserMark + cmp.Or(h.nameOf(login), login)
-	own := h.registry().Session(ownID)
+	common, own := h.registry().Session(c.clientID), h.registry().Session(ownID)
 	switch {
-	case hasWaitingMessages(own):
+	case own != nil && !own.IsBlank(): // it would queue for nobody, whatever claim the user has to the other one
 		c.clientID = ownID
-	case !hasWaitingMessages(common):
-		if own != nil || h.byID[ownID] != nil {
-			c.clientID = ownID
-		}
-	case !h.mayReadBacklog(c, common) && h.canQueueFor(c, ownID):
-		h.log(slog.LevelWarn, "MQTT client gets a session of its own, because messages wait for another user with its client ID",
+	case common != nil && h.hasUsed(login, common):
+	case h.isStranger(c, common, isClean) && h.canQueueFor(c, ownID):
+		h.log(slog.LevelWarn, "MQTT client gets a session of its own, because that of its client ID is for another user's messages",
 			"client", c.clientID, "user", login, "owner", common.Owner, "session", ownID)
+		if !isClean {
+			c.greeting.inherited = h.readableSubscriptions(c, common)
+		}
+		c.clientID = ownID
+	case !hasWaitingMessages(common) && (own != nil || h.byID[ownID] != nil):
 		c.clientID = ownID
 	}
+}
+
+// isStranger reports whether a connection must leave the session of another user alone. The session may be nil.
+func (h *host) isStranger(c *conn, s *machine.MQTTSession, isClean bool) bool {
+	if hasWaitingMessages(s) {
+		return !h.mayReadBacklog(c, s)
+	}
+	return s != nil && s.Durable && !isClean && h.readsLessThanOwner(c, s)
 }
 
 // hasWaitingMessages reports whether messages would end with a session, which may be nil.
@@ -57,25 +74,93 @@ func (h *host) hasUsed(login string, s *machine.MQTTSession) bool {
 }
 
 // mayReadBacklog reports whether a connection may read some of the messages that wait in a session, and each one that the owner
-// may still read. The filters do not matter, because they may be wider than the rights of any user.
+// may still read. The filters may be wider than the rights of any user, so they only stand in for the rest of a long queue.
 func (h *host) mayReadBacklog(c *conn, s *machine.MQTTSession) (readsSome bool) {
+	judged := 0
 	for subject, group := range s.BacklogSubjects() {
-		if c.link.MayReceive(subject, group, "") {
+		switch {
+		case judged == maxJudged:
+			return readsSome && !h.readsLessThanOwner(c, s)
+		case c.link.MayReceive(subject, group, ""):
 			readsSome = true
-		} else if h.mayOwnerRead(s, subject) {
+		case h.hasOwner(s) && h.rightsWithin(s.Owner, s, subject).Permit(subject):
 			return false
 		}
+		judged++
 	}
 	return readsSome
 }
 
-// mayOwnerRead reports whether a session has an owner who may read a subject. An import can leave it without one.
-func (h *host) mayOwnerRead(s *machine.MQTTSession, subject string) bool {
+// hasOwner reports whether the owner of a session can still return. An import can leave it without one.
+func (h *host) hasOwner(s *machine.MQTTSession) bool {
 	users := h.users()
-	if s.Owner == "" || users == nil {
-		return s.Owner != ""
+	return s.Owner != "" && (users == nil || !users.Lacks(s.Owner))
+}
+
+// rightsWithin returns what a user with the client ID of a session may read within a pattern.
+func (h *host) rightsWithin(login string, s *machine.MQTTSession, pattern string) mqttlog.Rights {
+	if users := h.users(); users != nil {
+		return users.Rights(login, s.ClientID, pattern)
 	}
-	return !users.Lacks(s.Owner) && users.Rights(s.Owner, s.ClientID, subject).Permit(subject)
+	return ""
+}
+
+// rightsIn returns what a connection may read within a subscription of a session.
+func (h *host) rightsIn(c *conn, s *machine.MQTTSession, sub *mqttlog.Subscription) mqttlog.Rights {
+	if !c.link.MaySubscribe(sub.Pattern, sub.Group) {
+		return noRights
+	}
+	return h.rightsWithin(c.link.Login().User, s, sub.Pattern)
+}
+
+// readsLessThanOwner reports whether a subscription of a session brings its owner something that a connection may not read.
+func (h *host) readsLessThanOwner(c *conn, s *machine.MQTTSession) bool {
+	if !h.hasOwner(s) {
+		return false
+	}
+	for _, sub := range s.Subscriptions {
+		if permitMore(h.rightsWithin(s.Owner, s, sub.Pattern), h.rightsIn(c, s, &sub.Subscription), sub.Pattern) {
+			return true
+		}
+	}
+	return false
+}
+
+// readableSubscriptions returns the subscriptions of a session through which a connection may read anything.
+func (h *host) readableSubscriptions(c *conn, s *machine.MQTTSession) (readable []mqttlog.Subscription) {
+	for _, sub := range s.Subscriptions {
+		if permitMore(h.rightsIn(c, s, &sub.Subscription), noRights, sub.Pattern) {
+			readable = append(readable, sub.Subscription)
+		}
+	}
+	return readable
+}
+
+var noRights = mqttlog.Rights("").Deny(">")
+
+// permitMore reports whether some rights permit a subject within a pattern that others forbid. It tries the subjects of each
+// rule, with wildcards as tokens that no rule names. So it misses a subject that only the crossing of two rules describes.
+func permitMore(some, others mqttlog.Rights, pattern string) bool {
+	if some == others {
+		return false
+	}
+	rules := slices.Concat([]string{">"}, some.Patterns(), others.Patterns())
+	return slices.ContainsFunc(natsmap.Narrow(pattern, rules), func(subject string) bool {
+		subject = strings.Replace(subject, ">", "*.*.*.*", 1)
+		return some.Permit(subject) && !others.Permit(subject)
+	})
+}
+
+// inherit gives a stranger subscriptions as if it had asked for them, because a device may subscribe only once in its life.
+func (h *host) inherit(c *conn, subscriptions []mqttlog.Subscription) {
+	if len(subscriptions) == 0 {
+		return
+	}
+	f := &filterRequest{reasons: make([]packet.Reason, len(subscriptions)), synced: true, isInherited: true}
+	for i := range subscriptions {
+		h.subscribeTo(c, f, &subscriptions[i], i, packet.SendNoRetained)
+	}
+	h.push(c, request{response: packet.SubAck, filters: f, done: f.isDone()})
 }
 
 // canQueueFor reports whether each leader would queue the right messages for a session with that ID. A leader of 1.1 would fill the

@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -173,4 +174,122 @@ func TestUsersWithOneClientIDLoseNoWaitingMessage(t *testing.T) {
 		}
 		expect(t, "the losses", r.lost(mqttlog.OtherUser), 0)
 	}
+}
+
+func TestADeviceWithNarrowerRightsKeepsItsSubscriptionsAndQueuesOnlyWhatItMayRead(t *testing.T) {
+	for _, hasBacklog := range []bool{false, true} {
+		r := newRig(t)
+		r.reloadUsers(testUsers{restricted: "new", denied: "t.secret"})
+		r.user = "old"
+		r.connect("c", expiresAfter(60)).listen("t/#", 1).listen("t/secret", 1).listen("$share/g/jobs", 1).leave()
+		publisher, ofOwner := r.connect("p", nil), "t/a=1, t/secret=2"
+		if hasBacklog {
+			publisher.send(publishPacket("t/secret", "0", 1, nil))
+			ofOwner = "t/secret=0, " + ofOwner
+		}
+		r.user, r.forbidden = "new", "t.secret"
+		moved := r.connect("c", expiresAfter(60))
+		moved.expect("") // no SUBACK
+		moved.leave()
+		r.forbidden = ""
+		publisher.send(publishPacket("t/a", "1", 1, nil), publishPacket("t/secret", "2", 1, nil))
+		own := r.broker.registry().Session("c$user:new")
+		if own == nil || len(own.Subscriptions) != 2 || own.Messages() != 1 {
+			t.Fatalf("the new user's session is %+v", own)
+		}
+		r.connect("c", expiresAfter(60)).expect("t/a=1")
+		r.user = "old"
+		r.connect("c", expiresAfter(60)).expect(ofOwner)
+	}
+}
+
+func TestAVisitToAnEmptySessionGivesAStrangerNoClaim(t *testing.T) {
+	r := newRig(t)
+	r.user = "owner"
+	r.connect("c", expiresAfter(60)).listen("q", 1).leave()
+	r.user, r.forbidden = "stranger", "q"
+	r.connect("c", expiresAfter(60)).leave()
+	r.forbidden = ""
+	r.connect("p", nil).send(publishPacket("q", "1", 1, nil))
+	r.forbidden = "q"
+	r.connectAs(packet.Login{Version: packet.V5, ClientID: "c", CleanStart: true}, nil).leave()
+	r.user, r.forbidden = "owner", ""
+	r.connect("c", expiresAfter(60)).expect("q=1")
+}
+
+func TestAUserWhoReadsNoLessContinuesAnEmptySession(t *testing.T) {
+	for name, users := range map[string]testUsers{
+		"the same rights": {}, "wider rights": {restricted: "old", denied: "t.a"}, "a denial elsewhere": {restricted: "new", denied: "u.>"},
+		"a removed owner": {restricted: "new", denied: "t.a", deleted: "old"},
+	} {
+		r := newRig(t)
+		r.user = "old"
+		r.connect("c", expiresAfter(60)).listen("t/#", 1).leave()
+		r.reloadUsers(users)
+		r.user = "new"
+		expect(t, "the resumption with "+name, r.dial(packet.Login{Version: packet.V5, ClientID: "c"}, expiresAfter(60)).received[0].SessionPresent, true)
+	}
+}
+
+func TestRightsAreComparedWithinAFilter(t *testing.T) {
+	for _, c := range []struct {
+		some, others mqttlog.Rights
+		want         bool
+	}{
+		{"", "+t.a -> ", true}, {"+t.a -> ", "", false}, {"+t.a -> ", "+t.b +t.a -> ", false}, {"+t.a -> ", "+t.b -> ", true},
+		{"", "+t.* -> ", true}, {"+t.* -> ", "+t.> -> ", false}, {"", "-*.b ", true}, {"+u.a -> ", noRights, false},
+	} {
+		expect(t, fmt.Sprintf("%q beyond %q", c.some, c.others), permitMore(c.some, c.others, "t.>"), c.want)
+	}
+}
+
+func TestAUserWithBothSessionsGetsItsSeparateOne(t *testing.T) {
+	r := withWaitingMessage(t, testUsers{}, "old", "t/a")
+	r.user, r.forbidden = "new", "t.a"
+	r.connect("c", expiresAfter(60)).listen("news", 1).leave()
+	r.broker.registry().Session("c").User = "new" // as release 1.1 leaves it
+	r.connect("p", nil).send(publishPacket("news", "2", 1, nil))
+	r.connect("c", expiresAfter(60)).expect("news=2")
+}
+
+func TestNewRightsLeaveNoSeparateSessionToQueueForNobody(t *testing.T) {
+	r := withWaitingMessage(t, testUsers{}, "old", "t/a")
+	r.user, r.forbidden = "new", "t.a"
+	r.connect("c", expiresAfter(60)).listen("news", 1).leave()
+	r.forbidden = ""
+	c := r.connect("c", expiresAfter(60))
+	r.connect("p", nil).send(publishPacket("news", "2", 1, nil))
+	c.expect("news=2")
+}
+
+// countingUsers count the questions about rights.
+type countingUsers struct {
+	testUsers
+	questions *int
+}
+
+func (u countingUsers) Lacks(login string) bool {
+	*u.questions++
+	return u.testUsers.Lacks(login)
+}
+
+func TestAConnectJudgesOnlyTheStartOfALongQueue(t *testing.T) {
+	r := withWaitingMessage(t, testUsers{}, "old", "t/#")
+	publisher := r.connect("p", nil)
+	for range 2 * maxJudged / 64 {
+		publisher.send(slices.Repeat([]packet.Packet{publishPacket("t/a", "1", 1, nil)}, 64)...)
+	}
+	connect := func(user, forbidden string) (resumes bool) {
+		r.user, r.forbidden = user, forbidden
+		return r.dial(packet.Login{Version: packet.V5, ClientID: "c"}, expiresAfter(60)).received[0].SessionPresent
+	}
+	users := countingUsers{testUsers{deleted: "old"}, new(int)}
+	r.broker.Users = func() Users { return users }
+	expect(t, "a stranger resumes", connect("stranger", "t.a"), false)
+	if *users.questions > maxJudged+10 {
+		t.Errorf("the connect has judged %d messages", *users.questions)
+	}
+	r.reloadUsers(testUsers{restricted: "narrow", denied: "t.b"})
+	expect(t, "a user who may not read all that the rest may be resumes", connect("narrow", "t.b"), false)
+	expect(t, "a reader of all resumes", connect("reader", ""), true)
 }

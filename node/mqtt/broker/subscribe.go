@@ -34,6 +34,8 @@ type filterRequest struct {
 	logged  []loggedFilter // wait for their outcomes, in order
 	replays []*replay
 	synced  bool // this member has the retained messages that the leader had at the request
+
+	isInherited bool // the client has not sent the request, and gets no response
 }
 
 type loggedFilter struct {

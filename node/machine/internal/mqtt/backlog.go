@@ -14,6 +14,9 @@ func (s *Session) Backlog() uint64 {
 	return messages
 }
 
+// IsBlank reports whether the session has neither messages nor subscriptions.
+func (s *Session) IsBlank() bool { return len(s.Subscriptions) == 0 && s.Messages() == 0 }
+
 // BacklogSubjects yields the subject of each of those messages, and the name of its shared subscription or "".
 func (s *Session) BacklogSubjects() iter.Seq2[string, string] {
 	return func(yield func(subject, group string) bool) {

@@ -118,18 +118,24 @@ func readSession(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	}
 }
 
-// readStranger notes the messages that a session did not get, if it is that of a stranger.
+// readStranger notes the messages that wait in one of two sessions of a client ID, if s is that of a stranger.
 func readStranger(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	clientID := mqttlog.PresentedID(s.ClientID)
-	if clientID == s.ClientID {
-		return
-	}
 	common := s.Registry().Session(clientID)
-	if common == nil || common.Connected || common.User == s.User || common.Backlog() == 0 {
+	if clientID == s.ClientID || common == nil {
 		return
 	}
-	stranger := findings.MQTTClient{Account: found.Account, Client: s.ClientID, User: s.User}
-	found.LeftBehind = append(found.LeftBehind, findings.MQTTLeftQueue{MQTTQueue: absentQueue(common, common.Backlog(), at), Stranger: stranger})
+	note := func(left, other *machine.MQTTSession) {
+		client := findings.MQTTClient{Account: found.Account, Client: other.ClientID, User: other.User}
+		found.LeftBehind = append(found.LeftBehind, findings.MQTTLeftQueue{MQTTQueue: absentQueue(left, left.Backlog(), at), Other: client})
+	}
+	isAwaited := func(s *machine.MQTTSession) bool { return !s.Connected && s.Backlog() > 0 }
+	switch {
+	case isAwaited(s) && (common.Connected || common.Since > s.Since): // as after a time with release 1.1
+		note(s, common)
+	case isAwaited(common) && (common.User != s.User || !s.IsBlank()):
+		note(common, s)
+	}
 }
 
 func readGroup(found *findings.MQTT, g *machine.MQTTGroup, at Moment) {
