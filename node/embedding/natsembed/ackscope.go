@@ -13,27 +13,31 @@ import (
 
 // An ack in the short form crosses links, and reaches every consumer of that name. So a cluster with a domain and a link
 // sends the long form, which names the domain. But a rule that knows only the short form would then stop working.
-// While the files have such a rule, the node keeps the short form and warns.
+// While the files have such a rule, the node keeps the short form and warns. If a setting or a gateway demands the long
+// form, the node warns of a denial that no longer holds.
 
 // shortForms has the prefix of each kind of reply subject, and the number of tokens that follow the consumer's name.
 var shortForms = map[string]int{"$JS.ACK.": 5, "$JS.FC.": 1}
 
-// findShortAckRule describes the first permission, export or import that covers only the short form, or returns "".
-// Permissions to subscribe do not count. At a hub they are about the consumers of a leaf node.
-func (in *included) findShortAckRule() string {
-	var scopes, found []string
+// shortAckRules describe the first permission, export or import that covers only the short form, and the first such denial.
+// Each is "" if there is none.
+type shortAckRules struct{ first, denial string }
+
+// findShortAckRules leaves out the permissions to subscribe. At a hub they are about the consumers of a leaf node.
+func (in *included) findShortAckRules() shortAckRules {
+	var scopes, grants, denials []string
 	for _, a := range in.served() {
 		scopes = append(scopes, jetstream.ReplyScope(in.domain, a.name))
 	}
-	examine := func(patterns []string, format string, owner string) {
+	examine := func(found *[]string, patterns []string, format string, owner string) {
 		if at := slices.IndexFunc(patterns, func(p string) bool { return lacksLongForm(p, patterns, scopes) }); at >= 0 {
-			found = append(found, fmt.Sprintf(format, patterns[at], owner))
+			*found = append(*found, fmt.Sprintf(format, patterns[at], owner))
 		}
 	}
 	examineUser := func(name string, p *server.Permissions) {
 		if p != nil && p.Publish != nil {
-			examine(p.Publish.Allow, "the permission %q of user %q", name)
-			examine(p.Publish.Deny, "the denial %q of user %q", name)
+			examine(&grants, p.Publish.Allow, "the permission %q of user %q", name)
+			examine(&denials, p.Publish.Deny, "the denial %q of user %q", name)
 		}
 	}
 	for _, u := range slices.Concat(in.options.Users, in.options.LeafNode.Users) {
@@ -43,16 +47,21 @@ func (in *included) findShortAckRule() string {
 		examineUser(u.Nkey, u.Permissions)
 	}
 	for _, a := range in.accounts {
-		examine(a.exported, "the export %q of account %q", a.name)
-		examine(a.imported, "the import %q of account %q", a.name)
+		examine(&grants, a.exported, "the export %q of account %q", a.name)
+		examine(&grants, a.imported, "the import %q of account %q", a.name)
 	}
 	for _, remote := range in.remotes {
-		examine(remote.DenyImports, "%q in deny_imports of account %q", cmp.Or(remote.LocalAccount, server.DEFAULT_GLOBAL_ACCOUNT))
+		examine(&denials, remote.DenyImports, "%q in deny_imports of account %q", cmp.Or(remote.LocalAccount, server.DEFAULT_GLOBAL_ACCOUNT))
 	}
-	if len(found) == 0 {
+	return shortAckRules{first: firstOf(slices.Concat(grants, denials)), denial: firstOf(denials)}
+}
+
+// firstOf goes by the alphabet, because the server's order of users is random.
+func firstOf(rules []string) string {
+	if len(rules) == 0 {
 		return ""
 	}
-	return slices.Min(found) // the server's order of users is random
+	return slices.Min(rules)
 }
 
 // lacksLongForm reports whether a pattern matches replies in the short form whose long form no pattern of its list covers.
@@ -102,11 +111,15 @@ func sharedSubjects(list any) (subjects []string) {
 	return subjects
 }
 
-// shortAckWarning takes the result of findShortAckRule. It returns "" unless that rule decides the form.
-func (t *topology) shortAckWarning(rule string) string {
-	if rule == "" || !t.mayScopeReplies {
-		return ""
+// shortAckWarning returns "" unless a rule decides the form, or the form voids a denial. A void grant shows by its refusals.
+func (t *topology) shortAckWarning(rules shortAckRules) string {
+	remedy := fmt.Sprintf("add the same subject with %q before the stream's name, and reload", cmp.Or(t.domain, "_")+".*.")
+	switch {
+	case t.scopedReplies && rules.denial != "":
+		return fmt.Sprintf("%s has no effect, because it covers only acks without the domain, and this node's acks have that; %s", rules.denial, remedy)
+	case t.mayScopeReplies && rules.first != "":
+		return fmt.Sprintf("an ack can reach a consumer of the same name in a linked cluster, because %s covers only acks without the domain; "+
+			"%s; or accept that risk with `js_ack_fc_v2: false` in feature_flags, and restart", rules.first, remedy)
 	}
-	return fmt.Sprintf("an ack can reach a consumer of the same name in a linked cluster, because %s covers only acks without the domain; "+
-		"add the same subject with %q before the stream's name, and reload; or accept that risk with `js_ack_fc_v2: false` in feature_flags, and restart", rule, t.domain+".*.")
+	return ""
 }

@@ -11,12 +11,14 @@ import (
 	"holdfast/node/jetstream"
 )
 
-func TestCheckNamesTheRuleThatKeepsAcksShort(t *testing.T) {
+func TestCheckNamesTheRuleThatCoversOnlyShortAcks(t *testing.T) {
 	const linked = "jetstream { domain: north }\nleafnodes { listen: '127.0.0.1:7522' }\n"
 	user := func(permissions string) string {
 		return "authorization { users [{user: u, password: p, permissions: {" + permissions + "}}] }\n"
 	}
 	short := user(`publish: "$JS.ACK.Q.w.>"`)
+	const long = "feature_flags { js_ack_fc_v2: true }\n"
+	denial := user(`publish: {deny: "$JS.ACK.Q.>"}`)
 	sharing := func(exported, imported string) string {
 		return `accounts { A { jetstream: on, exports [{service: "` + exported + `"}] }, B { imports [{service: {account: A, subject: "` + imported + `"}}] } }`
 	}
@@ -37,6 +39,11 @@ func TestCheckNamesTheRuleThatKeepsAcksShort(t *testing.T) {
 		linked + user(`publish: ["$JS.*.API.>", "*.*.*.*.*"], subscribe: "$JS.ACK.south.>"`):             "",
 		linked + short + "feature_flags { js_ack_fc_v2: false }":                                         "",
 		linked + short + "feature_flags { js_ack_fc_v2: true }":                                          "",
+		linked + long + denial:                                                                           `the denial "$JS.ACK.Q.>" of user "u" has no effect`,
+		long + denial:                                                                                    `with "_.*." before`,
+		long + user(`publish: {deny: ["$JS.ACK.Q.>", "$JS.ACK._.*.Q.>"]}`):                               "",
+		linked + long + user(`publish: {deny: ["$JS.ACK.Q.>", "$JS.ACK.north.*.Q.>"]}`):                  "",
+		linked + denial + "feature_flags { js_ack_fc_v2: false }":                                        "",
 		"jetstream { domain: north }\n" + short:                                                          "",
 		"leafnodes { listen: '127.0.0.1:7522' }\n" + short:                                               "",
 	} {
@@ -51,7 +58,7 @@ func TestCheckNamesTheRuleThatKeepsAcksShort(t *testing.T) {
 			t.Fatalf("%s: %v", include, err)
 		}
 		got := ""
-		if i := slices.IndexFunc(cfg.Notes(), func(p config.Problem) bool { return strings.Contains(p.Text, "an ack can reach") }); i >= 0 {
+		if i := slices.IndexFunc(cfg.Notes(), func(p config.Problem) bool { return strings.Contains(p.Text, "covers only acks") }); i >= 0 {
 			got = cfg.Notes()[i].Text
 		}
 		if (got == "") != (want == "") || !strings.Contains(got, want) {

@@ -25,7 +25,7 @@ func Check(cfg *config.Config) {
 	if warning := exposedHTTP(in.options, in.httpAddress); warning != "" {
 		cfg.Warn("http.listen", "%s", warning)
 	}
-	if warning := newTopology(in, "", false).shortAckWarning(in.findShortAckRule()); warning != "" {
+	if warning := newTopology(in, "", false).shortAckWarning(in.findShortAckRules()); warning != "" {
 		cfg.Warn("nats.include", "%s", warning)
 	}
 	if warning := uncoveredAddress(in.options, in.givenHosts); warning != "" {

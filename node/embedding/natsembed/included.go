@@ -66,7 +66,7 @@ type included struct {
 	lockedPorts  []string        // see lockIfOpen
 	payload      payloadPlan
 
-	shortAckRule string // see findShortAckRule
+	shortAckRules shortAckRules
 
 	hasSitePort   bool   // the port for leaf nodes comes from the node's own configuration
 	uplinkAccount string // of the [hub] table; "" without one
@@ -110,7 +110,7 @@ func readConfigured(cfg *config.Config, live bool) (*included, error) {
 	mqttport.DenyCopies(in.options)
 	in.addSiteLinks(cfg, complain)
 	in.addMosquitto(cfg, complain)
-	in.shortAckRule = in.findShortAckRule()
+	in.shortAckRules = in.findShortAckRules()
 	if err != nil && in.options.AccountResolver != nil {
 		in.options.AccountResolver.Close()
 	}

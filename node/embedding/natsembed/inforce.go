@@ -38,7 +38,7 @@ func (s *Server) noteInForce(opts *server.Options, in *included, certificates ma
 	warnings := health.Problems(health.Warning, health.OpenPort, open, exposedHTTP(opts, s.links.written.httpAddress))
 	warnings = append(warnings, health.Problems(health.Warning, health.CertificateNames, uncovered)...)
 	warnings = append(warnings, health.Problems(health.Warning, health.NoCertificate, s.links.written.missingCertificates(opts)...)...)
-	warnings = append(warnings, health.Problems(health.Warning, health.ShortAcks, s.links.ways.shortAckWarning(in.shortAckRule))...)
+	warnings = append(warnings, health.Problems(health.Warning, health.ShortAcks, s.links.ways.shortAckWarning(in.shortAckRules))...)
 	warnings = append(warnings, s.links.included.lockAlarms(opts)...)
 	s.inForce.Store(&InForce{Accounts: in.logins, Certificates: certificates, Warnings: warnings, MQTT: sharedMQTTSettings(opts, in.maxPayload())})
 	for _, warning := range warnings {

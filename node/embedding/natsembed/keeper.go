@@ -158,7 +158,7 @@ func (k *keeper) remove(leaves func(*accountLink) bool) error {
 func (k *keeper) settings() Settings {
 	first, in := k.links.included, k.plan.included
 	s := Settings{Domain: first.domain, MaxPayload: k.links.maxPayload(in), Batches: first.batchLimits(), Strict: !first.options.NoJetStreamStrict}
-	prefersScope := k.links.ways.mayScopeReplies && k.plan.shortAckRule == ""
+	prefersScope := k.links.ways.mayScopeReplies && k.plan.shortAckRules.first == ""
 	s.Accounts = make([]member.Account, len(k.places))
 	for place := range k.told.Accounts {
 		s.Accounts[place].Name = k.told.Accounts[place].Name
