@@ -5,16 +5,20 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
+	"golang.org/x/sys/unix"
 
 	"holdfast/internal/host/container"
+	"holdfast/internal/host/mounts"
 	"holdfast/internal/host/unit"
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
 
 // inImage gives the test the image's configuration, and places of its own for the files of the other images.
@@ -142,4 +146,40 @@ func TestAllCommandsOfTheImageFindTheStoreAtMosquittosLocation(t *testing.T) {
 
 	unit.ConfigFile = writeFile(t, "holdfast.toml", "store = '/named'\n")
 	equal(t, "a configured store", sure(config.Peek(unit.ConfigFile, "store")).Store, "/named")
+}
+
+func TestTheStatusWarnsOfAStoreThatANewContainerWouldLose(t *testing.T) {
+	for volume, warns := range map[string]bool{strings.Repeat("0f", 32): true, "named": false} {
+		t.Run(volume, func(t *testing.T) {
+			inImage(t)
+			t.Setenv("STATE_DIRECTORY", "")
+			container.Root = sure(os.MkdirTemp("/var/tmp", "holdfast-")) // a RAM disk would not count as a mount
+			t.Cleanup(func() { os.RemoveAll(container.Root) })
+			lib, location := filepath.Join(container.Root, volume, "_data"), filepath.Join(container.Root, "mosquitto/data")
+			unit.StateDirectory = filepath.Join(lib, "holdfast")
+			mountOntoThemselves(t, lib, location)
+			equal(t, "the error of the remount", unix.Mount("", location, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""), nil)
+			unit.ConfigFile = writeFile(t, "holdfast.toml", fmt.Sprintf("nats.listen = %q\nmonitor.listen = %q\n", servers.Address(t), servers.Address(t)))
+			n := inprocess.StartFile(t, unit.ConfigFile)
+			expect(t, "health --wait 1m -c "+unit.ConfigFile, 0, "ok")
+			problems := fmt.Sprint(n.Status().Problems)
+			equal(t, "a warning among "+problems, strings.Contains(problems, "a new container will lose all data"), warns)
+		})
+	}
+}
+
+// mountOntoThemselves makes directories, which are mounts only for the test's thread. The other threads see the same files.
+func mountOntoThemselves(t *testing.T, dirs ...string) {
+	runtime.LockOSThread() // the thread ends with the test
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil || mounts.IsInMemory(dirs[0]) {
+		t.Skip("this account cannot mount a directory of a disk:", err)
+	}
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range dirs {
+		equal(t, "the error of mkdir", os.MkdirAll(dir, 0o700), nil)
+		equal(t, "the error of mount", unix.Mount(dir, dir, "", unix.MS_BIND, ""), nil)
+		t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) }) // it also ends with the thread
+	}
 }

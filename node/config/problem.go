@@ -62,6 +62,8 @@ type source struct {
 	strayStore string     // see defaultStore
 	imageStore string     // see chooseStoreInImage
 	listeners  []listener // those of further checks
+
+	volatileStore string // see Config.VolatileStore
 }
 
 // keyProblem is a problem with the value of a key.

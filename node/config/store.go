@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"holdfast/internal/host/container"
+	"holdfast/internal/host/mounts"
 	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 	"holdfast/internal/mosquitto/conf"
@@ -53,7 +54,15 @@ func (c *Config) chooseStoreInImage() {
 		s.warn("store", "%s", warning)
 	}
 	c.Store, s.imageStore = store, store
+	if warning != "" && mounts.IsAnonymousVolume(store) {
+		s.volatileStore = "a new container will lose all data, because its volume has no name: " + warning +
+			"; to keep the data, stop the container, and move it as docs/operate/container.md describes"
+	}
 }
+
+// VolatileStore returns the warning of an image that keeps its store in an anonymous volume, although its operator has mounted
+// a place for the data. It is "" for any other node.
+func (c *Config) VolatileStore() string { return c.source.volatileStore }
 
 // persistenceLocation takes mqtt.include. Without that, it reads the mounted file, because only a start has it on its command line.
 func persistenceLocation(file string) string {

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -138,6 +139,15 @@ func Of(path string) string {
 func PointOf(path string) (point, existing string) {
 	m, existing := mountOf(Resolve(path))
 	return m.point, existing
+}
+
+// anonymousVolume matches the directory that Docker, podman and containerd make for a volume without a name.
+var anonymousVolume = regexp.MustCompile(`/[0-9a-f]{64}(/_data)?$`)
+
+// IsAnonymousVolume reports whether an absolute path is on a volume that the next container will not get.
+func IsAnonymousVolume(path string) bool {
+	m, _ := mountOf(Resolve(path))
+	return anonymousVolume.MatchString(m.root)
 }
 
 // Erased are the directories that the system empties: at a boot, by age, at a logout, or when the service stops.

@@ -23,12 +23,13 @@ type recordWatch struct {
 	nextWait    func() string
 	dir         string
 	overlay     string // the warning of data on an overlay, or ""
+	volatile    string // see config.Config.VolatileStore
 	mayVanish   bool   // the record is new, and a boot may erase it
 	ordersEmpty bool   // an operator has run `holdfast found --empty` on this member
 }
 
 func watchRecord(cfg *config.Config, keeper *record.Keeper, nextWait func() string) recordWatch {
-	w := recordWatch{keeper: keeper, nextWait: nextWait, dir: filepath.Dir(cfg.RecordFile())}
+	w := recordWatch{keeper: keeper, nextWait: nextWait, dir: filepath.Dir(cfg.RecordFile()), volatile: cfg.VolatileStore()}
 	if cfg.RecordFile() == "" {
 		return w
 	}
@@ -69,6 +70,7 @@ func (o *Observer) followEmptyOrder(s *nodestatus.Status) {
 
 func (w *recordWatch) describe(s *nodestatus.Status, n *notices, foundings []protocol.Founding) {
 	nodestatus.AddWarnings(s, health.Overlay, w.overlay)
+	nodestatus.AddWarnings(s, health.Volatile, w.volatile)
 	if s.Serving { // a member that waits now says so
 		nodestatus.AddWarnings(s, health.NextStart, w.nextWait())
 	}
