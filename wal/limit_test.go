@@ -147,3 +147,15 @@ func TestTheLimitOfAnOpenStoreChanges(t *testing.T) {
 		must(t, readable(s))
 	})
 }
+
+func TestTheDataThatFitsLeavesExactlyTheReserve(t *testing.T) {
+	for size := int64(5 << 20); size <= 80<<20; size += 1 << 20 {
+		for live := int64(0); live+boundReserve(live/2) < size; live += 300 << 10 {
+			u := usage{live: live, reserve: boundReserve(live / 2)}
+			full := live + u.dataThatFits(size-live-u.reserve)
+			if spare := size - full - boundReserve(full/2); spare < -2 || spare > 2 {
+				t.Fatalf("a store of %d bytes with %d of data is left with %d beyond its reserve", size, live, spare)
+			}
+		}
+	}
+}

@@ -145,13 +145,22 @@ func (p *space) update(st *state) {
 	u.live = index.Live() + st.tailCost.bytes + p.pool.Allocated() - u.segmentSpare - layout.Length(st.head.Segments[layout.SmallSegment])
 	inFrames := st.tailCost.bytes + p.log.UsedBytes(layout.LargeSegment)
 	u.waste = max(0, u.live-inFrames-int64(st.head.Log.Bytes+st.head.Pairs.Bytes)) + p.pool.Short()
-	u.reserve = min(max(u.live/2, smallestReserve), largestReserve)
+	u.reserve = boundReserve(u.live / 2)
 	used := p.allocated() - u.indexSpare - u.segmentSpare
 	p.lowerDataBound(used + u.reserve)
 	u.allowed = p.bounds.data - used
 	p.mu.Lock()
 	p.last = u
 	p.mu.Unlock()
+}
+
+func boundReserve(bytes int64) int64 { return min(max(bytes, smallestReserve), largestReserve) }
+
+// dataThatFits returns the bytes of new data that use up so much free space beyond the reserve.
+func (u usage) dataThatFits(spare int64) int64 {
+	// At that point the data and its reserve share all the space, and the reserve is a third of it.
+	finalReserve := boundReserve((u.live + u.reserve + spare) / 3)
+	return spare - max(finalReserve-u.reserve, 0)
 }
 
 func (p *space) usage() usage {

@@ -344,6 +344,15 @@ func (s *Store) Reserve() int64 {
 	return s.usage().reserve
 }
 
+// DataThatFits returns how many bytes of new data fit into spare bytes of Room beyond the Reserve.
+// That is less than spare in a small store, whose reserve grows with its data.
+func (s *Store) DataThatFits(spare int64) int64 {
+	if s.opt.Room != nil {
+		return spare
+	}
+	return s.usage().dataThatFits(spare)
+}
+
 // Warning says why the store's file system cannot keep a reserve for a full disk, and names the
 // remedy. It is empty for most file systems.
 func (s *Store) Warning() string {

@@ -35,12 +35,17 @@ func (n *node) reload(t *testing.T) {
 func (n *node) wantStatusText(t testing.TB, text string, printed bool) {
 	t.Helper()
 	eventually(t, readyLimit, fmt.Sprintf("status of %s has %q: want %v", n.name, text, printed), func() error {
-		var out strings.Builder
-		if err := holdfastnode.PrintStatus(&out, n.monitorAddress(), false); err != nil || strings.Contains(out.String(), text) != printed {
-			return fmt.Errorf("%v\n%s", err, &out)
-		}
-		return nil
+		return n.compareStatusText(text, printed)
 	})
+}
+
+// compareStatusText returns an error unless the status has the text, or lacks it, as printed says.
+func (n *node) compareStatusText(text string, printed bool) error {
+	var out strings.Builder
+	if err := holdfastnode.PrintStatus(&out, n.monitorAddress(), false); err != nil || strings.Contains(out.String(), text) != printed {
+		return fmt.Errorf("%v\n%s", err, &out)
+	}
+	return nil
 }
 
 // TestSecretRotatesByRestarts rotates a secret that a reload cannot see, such as a systemd credential.

@@ -151,19 +151,22 @@ func TestARingTurnsOverInAFullStore(t *testing.T) {
 
 func TestAStreamWithoutLimitsLeavesSpaceForSmallWriters(t *testing.T) {
 	tier.Long(t)
-	cluster, c := startLimited(t, 16, "")
+	cluster, c := startLimited(t, 32, "")
 	logs, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "LOGS"})
 	must(t, err)
 	_, err = c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "ORDERS"})
 	must(t, err)
-	for _, size := range []int{60_000, 2000} {
-		payload := make([]byte, size)
-		for stored := 1; stored > 0; {
-			rand.Read(payload)
-			stored = c.offer("LOGS", payload, 1)
+	// A flood is also refused for a moment when it outruns the measurements of the disk, so it has to go on.
+	eventually(t, readyLimit, "the store is full", func() error {
+		for _, size := range []int{60_000, 2000} {
+			payload := make([]byte, size)
+			for stored := 1; stored > 0; {
+				rand.Read(payload)
+				stored = c.offer("LOGS", payload, 8)
+			}
 		}
-	}
-	cluster.nodes[0].wantStatusText(t, "publishes are refused", true)
+		return cluster.nodes[0].compareStatusText("publishes are refused", true)
+	})
 	check(t, "stored orders", c.offer("ORDERS", []byte("eggs"), 1), 1)
 
 	must(t, logs.Purge(c.ctx))

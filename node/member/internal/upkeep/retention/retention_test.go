@@ -96,6 +96,8 @@ type disk struct{ spare, reserve int64 }
 func (d disk) Room() int64    { return d.spare + d.reserve }
 func (d disk) Reserve() int64 { return d.reserve }
 
+func (disk) DataThatFits(spare int64) int64 { return spare }
+
 // measured returns a Monitor that has measured a disk with so many bytes beyond its reserve.
 func measured(spare, reserve int64) *space.Monitor {
 	m := space.New(space.Config{Peers: &frame.Peers{}, Ticks: &tick.Counter{}, Store: disk{spare, reserve}})

@@ -32,6 +32,9 @@ const (
 	// A ring at its max_bytes may use 1/turnoverShare of the reserve. It returns that space two checkpoints
 	// later. Compaction may use more, so it can still free the entries that the ring shares with other streams.
 	turnoverShare = 4
+	// The last message may reach this far into the reserve. Otherwise a few bytes would always stay free,
+	// and the refusal would not be reported.
+	lastMessageBytes = 4 << 10
 	// plenty is the spare space of a member that has not reported yet.
 	plenty = math.MaxInt64
 )
@@ -40,6 +43,7 @@ const (
 type Store interface {
 	Room() int64
 	Reserve() int64
+	DataThatFits(spare int64) int64
 }
 
 // Replica is the part of replica.Replica that a Monitor uses.
@@ -187,11 +191,13 @@ func (m *Monitor) Admit() {
 		m.cfg.Logger.Info("there is free space for new messages again", "spare", spare)
 		m.refusal = ""
 	}
+	var budget int64
 	if refuse {
 		m.refusal = fmt.Sprintf("publishes are refused: the store of %s has no free space beyond its reserve; delete or purge messages, free up space on its disk (`holdfast status` there lists quarantined stores), or raise store_limit_mb if it is set there", who)
-		spare = 0
+	} else {
+		budget = m.cfg.Store.DataThatFits(spare) + lastMessageBytes
 	}
-	m.cfg.Admit(m.ram.Within(spare), m.ram.Within(turnover))
+	m.cfg.Admit(m.ram.Within(budget), m.ram.Within(turnover))
 }
 
 // clusterSpare returns the least spare space among this member, a majority of the members and a

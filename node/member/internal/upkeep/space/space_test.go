@@ -29,6 +29,8 @@ type fullStore struct{}
 func (fullStore) Room() int64    { return 3 << 20 }
 func (fullStore) Reserve() int64 { return 4 << 20 }
 
+func (fullStore) DataThatFits(spare int64) int64 { return spare }
+
 type lastFrame struct {
 	frame.Transport
 	body []byte
