@@ -27,6 +27,7 @@ import (
 	"holdfast/test/servers/inprocess"
 	"holdfast/test/servers/mqttclient"
 	"holdfast/test/servers/natsserver"
+	"holdfast/test/tier"
 )
 
 // The rule: a stored message names the user who has published it, or nobody where the manual says so. It names nobody else,
@@ -382,6 +383,9 @@ func TestNoPublisherForgesASender(t *testing.T) {
 		hasHub  bool
 	}{{1, false}, {3, false}, {3, true}} {
 		t.Run(fmt.Sprintf("%+v", layout), func(t *testing.T) {
+			if layout.hasHub {
+				tier.Long(t)
+			}
 			t.Parallel()
 			s := newSenderSite(t, layout.members, layout.hasHub, uint64(seed))
 			actions := []func(senderPorts, string){
@@ -448,6 +452,7 @@ func TestAStreamRecordsSendersAsSoonAsItsChangeIsConfirmed(t *testing.T) {
 }
 
 func TestSendersAreRecordedAfterAReloadAndARestart(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	s := newSenderSite(t, 3, false, 1)
 	for _, disturb := range []func(*inprocess.Node){

@@ -15,12 +15,14 @@ import (
 )
 
 func recording(name, value string) server.StreamConfig {
-	return server.StreamConfig{Name: name, Subjects: []string{name + ".>"}, Metadata: map[string]string{machine.RecordSenderKey: value}}
+	return server.StreamConfig{
+		Name: name, Subjects: []string{name + ".>"}, Storage: server.FileStorage, Metadata: map[string]string{machine.RecordSenderKey: value},
+	}
 }
 
 func TestSendersAreRecordedAndGuardedFromTheirLevelOn(t *testing.T) {
 	f := newFixture(t, atLevel(feature.Senders-1))
-	if refusal := f.refusal("$JS.API.STREAM.CREATE.new", recording("new", "true")); refusal == nil || !strings.Contains(refusal.Description, "--finalize") {
+	if refusal := f.refusal("STREAM.CREATE.new", recording("new", "true")); refusal == nil || !strings.Contains(refusal.Description, "--finalize") {
 		t.Errorf("the refusal is %v", refusal)
 	}
 	// Release 1.1 stores the key as plain text.
@@ -33,7 +35,7 @@ func TestSendersAreRecordedAndGuardedFromTheirLevelOn(t *testing.T) {
 		if response := f.ask("$JS.API.STREAM.MSG.GET.old", "", `{"last_by_subj":"old.a"}`); !strings.Contains(response.payload, asJSONBytes(header)) {
 			t.Errorf("message %d is %s, want the header %q", sequence, response.payload, header)
 		}
-		if got := f.bus.subscriptions[reserved.SendersPrefix+"old.>"]; got != watches {
+		if got := f.bus.subscriptions[reserved.SendersPrefix+"old.> "+f.door.options.Group]; got != watches {
 			t.Errorf("%d subscriptions ask for senders, want %d", got, watches)
 		}
 	}
@@ -53,7 +55,7 @@ func asJSONBytes(header string) string {
 
 func TestTheSenderCountsTowardsMaxPayload(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.MaxPayload = 1000 })
-	f.wantError(server.JSStreamInvalidConfigF, "$JS.API.STREAM.CREATE.s", recording("s", "yes"))
+	f.wantError(server.JSStreamInvalidConfigF, "STREAM.CREATE.s", recording("s", "yes"))
 	f.createStream(recording("s", "true"))
 	header := string(natsheader.WithToken(nil, natsheader.Sender{User: "anna"}.Token()))
 	fitting := strings.Repeat("x", 1000-len("NATS/1.0\r\nHoldfast-Sender: anna\r\n\r\n"))
