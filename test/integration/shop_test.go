@@ -126,6 +126,6 @@ func TestTheWalkThroughOfAShopWorks(t *testing.T) {
 	t.Run("a site of the previous release", func(t *testing.T) {
 		// Its init declares no mirror, and its mirror stops after a restore.
 		const declare = "cat >> north/site.toml <<END\n[[stream]]\nname = 'COMMANDS'\nmetadata = { 'holdfast.mqtt_subjects' = 'commands.north.>' }\nEND\n"
-		shopWalk{members: 1, site: previousRelease(t), edits: []string{addUser, declare + addUser}, endsAt: "## Restore the hub"}.run(t)
+		shopWalk{members: 1, site: previousRelease(t), edits: []string{addUser, declare + addUser}, endsAt: "## Restore the shop"}.run(t)
 	})
 }
