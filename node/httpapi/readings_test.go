@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -243,5 +244,33 @@ func BenchmarkExport(b *testing.B) {
 			}
 			b.ReportMetric((processorTime()-before).Seconds()/float64(b.N), "cpu-s/op")
 		})
+	}
+	b.Run("memory", func(b *testing.B) { // the most that the live heap grows during an export
+		before, most := liveHeap(), uint64(0)
+		for b.Loop() {
+			response, err := c.client.Get(c.base + "/v1/streams/R/messages?format=csv&subject=r.freezer7.state")
+			must(b, err)
+			for err == nil {
+				most = max(most, liveHeap())
+				_, err = io.CopyN(io.Discard, response.Body, 1<<20)
+			}
+			equal(b, "the end of the file", err, io.EOF)
+			must(b, response.Body.Close())
+		}
+		b.ReportMetric(float64(most-min(most, before, liveHeap()))/(1<<20), "heap-MiB")
+	})
+}
+
+// liveHeap repeats the collection until the export waits for its caller, because a collection keeps all that is
+// allocated while it runs.
+func liveHeap() uint64 {
+	for {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		runtime.GC()
+		runtime.ReadMemStats(&after)
+		if after.TotalAlloc-before.TotalAlloc < 256<<10 {
+			return after.HeapAlloc
+		}
 	}
 }

@@ -250,6 +250,7 @@ func TestLookingWritesNothing(t *testing.T) {
 	for _, target := range []string{
 		"user", "findings", "streams", "streams?kind=dead_letters", "streams/Q", "streams/Q/subjects", "streams/Q/messages", "streams/Q/messages?order=newest", "streams/Q/messages/1",
 		"streams/Q/consumers", "streams/Q/consumers/w", "kv/b", "kv/b/k", "history/b/k", "objects/o", "objects/o/a",
+		"streams/Q/messages?since=2025-03-04T02:00Z", "streams/Q/messages?format=csv", "streams/Q/plot", "topics/streams?topic=q",
 	} {
 		c.expect(200, "GET /v1/"+target, "")
 	}
