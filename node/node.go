@@ -155,7 +155,7 @@ func (n *Node) open() (err error) {
 	n.history = history.New(n.journal, time.Now)
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
 		Meter: n.meter, History: n.history, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit, Record: n.record.Keeper,
-		NextWait: n.record.Next.Warning, HTTPAddr: n.HTTPAddr, RateLimits: &n.rateLimits, RecallSilentSites: n.journal.RecallSilentSites})
+		NextWait: n.record.Next.Warning, HTTPAddr: n.HTTPAddr, RateLimits: &n.rateLimits, Journal: n.journal})
 	if err = n.openReviewer(); err != nil {
 		return err
 	}

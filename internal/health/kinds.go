@@ -93,6 +93,7 @@ var FindingKinds = []FindingKind{
 	{"mqtt_failed_logins", "an MQTT device keeps failing at its handshake or its login"},
 	{"mqtt_weak_certificates", "an MQTT device is connected with a certificate that Mosquitto refuses"}, // only from release 1.1
 	{"refused_device", "a refused message holds an MQTT client up"},                                     // only from sites of 1.1 or earlier
+	{"silent_subjects", "a stream has subjects whose senders have fallen silent"},
 	{"wrong_wildcard", "a stream stays empty, because its subject has a wildcard of MQTT"},
 	{"will_lose_messages", "a consumer will lose unread messages"},
 	{"mqtt_left_messages", "messages wait in an MQTT session whose client ID another user has taken"},

@@ -37,6 +37,7 @@ var remedyTests = map[string][2]string{
 	"refused_messages":       {stories, `await("refused_messages"`},
 	"will_lose_messages":     {stories, `await("will_lose_messages"`},
 	"wrong_wildcard":         {stories, `await("wrong_wildcard"`},
+	"silent_subjects":        {stories, `await("silent_subjects"`},
 	"max_ack_pending":        {stories, `await("max_ack_pending"`},
 	"small_pulls":            {stories, `await("small_pulls"`},
 	"no_worker":              {stories, `await("no_worker"`},

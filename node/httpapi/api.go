@@ -80,6 +80,7 @@ func New(opts Options) http.Handler {
 		"GET /v1/streams/{stream}/subjects":             takes(windowParameters+" subject", listSubjects),
 		"GET /v1/streams/{stream}/messages":             getMessages,
 		"GET /v1/streams/{stream}/plot":                 takes(selectionParameters+" fields", plotMessages),
+		"GET /v1/streams/{stream}/silent":               takes(windowParameters, listSilent),
 		"GET /v1/streams/{stream}/messages/{seq}":       getMessage,
 		"GET /v1/streams/{stream}/consumers":            takes(windowParameters, listConsumers),
 		"GET /v1/streams/{stream}/consumers/{consumer}": getConsumer,

@@ -17,7 +17,7 @@ var nodeLayers = map[string]layer{
 
 	"node/httpapi": {imports: []string{
 		"internal/mqtt/bridge",
-		"internal/host/timetext", "node/httpapi/internal/readings",
+		"internal/host/timetext", "node/httpapi/internal/readings", "node/status/silence",
 		"internal/mqtt/natsmap", "internal/mqtt/topictree", "node/mqtt/broker/watch",
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", "node/status/nodestatus", "internal/header",
 		"node/httpapi/listener", "node/httpapi/logins", "node/serving/ratelimit", "internal/reserved", "node/serving/rights",
@@ -76,12 +76,12 @@ var nodeLayers = map[string]layer{
 	"node/recovery/backup":          {imports: []string{"internal/host/usertext", "internal/host/atomicfile", "node/machine", "protocol", "wal"}},
 	"node/status/bugreport":         {imports: []string{"internal/natsfile", "internal/host/usertext", "node/config", "node/status/monitorclient", "wal"}},
 	"node/status/collect/peerreport": {imports: []string{
-		"internal/mqtt/bridge",
+		"node/status/silence", "internal/mqtt/bridge",
 		"internal/forecast", "internal/mqtt/mqttlog", "node/recovery/archive", "node/status/collect/workmeter", "node/status/findings", "node/status/nodestatus", "protocol"}},
 	"node/recovery/recorder": {imports: []string{"internal/forecast", "internal/host/mounts", "mesh", "node/config", "node/machine",
 		"node/member", "node/recovery/archive", "node/recovery/backup", "node/recovery/record", "protocol", "replication", "wal"}},
 	"node/status/collect/statusbuilder": {imports: []string{
-		"internal/mqtt/bridge", "internal/sites/silentsite", "node/stan",
+		"node/status/silence", "internal/mqtt/bridge", "internal/sites/silentsite", "node/stan",
 		"internal/forecast", "node/recovery/record", "internal/host/mounts", "internal/host/shell", "internal/host/unit/unitpath",
 		"internal/health", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit", "mesh", "node/config", "node/embedding/natsembed", "node/status/collect/peerreport",
 		"node/recovery/archive", "node/status/collect/streamstats", "node/status/collect/workmeter", "node/status/monitor", "node/status/internal/metrics",
@@ -95,8 +95,8 @@ var nodeLayers = map[string]layer{
 		"internal/host/shell", "node/status/collect/streamstats", "node/status/events", "node/status/findings", "node/status/nodestatus",
 	}},
 	"node/status/collect/topics":      {imports: []string{"internal/host/shell", "internal/mqtt/natsmap", "internal/mqtt/topictree", "node/machine", "node/mqtt/broker", "node/status/collect/streamstats", "node/status/nodestatus"}},
-	"node/status/collect/streamstats": {imports: []string{"internal/mqtt/mqttlog", "internal/mqtt/natsmap", "node/status/nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", "node/status/findings"}},
-	"node/status/findings":            {pure: true, imports: []string{"internal/health", "internal/host/shell", "internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/sites/sitelink", "internal/sites/sitereport"}},
+	"node/status/collect/streamstats": {imports: []string{"node/status/silence", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "node/status/nodestatus", "internal/sites/sitelink", "internal/consumerfilter", "node/machine", "node/status/findings"}},
+	"node/status/findings":            {pure: true, imports: []string{"node/machine", "node/status/silence", "internal/health", "internal/host/shell", "internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/sites/sitelink", "internal/sites/sitereport"}},
 	"node/status/collect/history":     {imports: []string{"node/status/collect/workmeter", "node/status/findings", "node/status/journal"}},
 	"node/status/collect/workmeter":   {imports: []string{"node/serving/frontend", "node/machine"}},
 	"node/status/monitor": {imports: []string{
@@ -112,13 +112,15 @@ var nodeLayers = map[string]layer{
 		"internal/webpage", "node/status/collect/streamstats", "node/status/collect/history", "node/status/monitor",
 		"node/status/nodestatus",
 	}},
-	"node/status/events": {imports: []string{"internal/health", "internal/host/printable"}},
+	"node/status/silence": {pure: true, imports: []string{"node/machine"}},
+	"node/status/events":  {imports: []string{"internal/health", "internal/host/printable"}},
 	"node/status/monitorclient": {imports: []string{
 		"internal/stan/stanmap", "internal/mqtt/bridge", "internal/mqtt/mqttlog", "node/status/events",
 		"node/process/impact", "internal/feature", "internal/forecast", "internal/health", "mesh", "node/config", "node/status/nodestatus", "node/serving/definition", "node/serving/streamcheck", "protocol"}},
-	"internal/activity":   {pure: true},
-	"node/status/journal": {imports: []string{"internal/sites/silentsite", "internal/sites/sitereport", "node/status/events", "node/status/nodestatus", "internal/health", "internal/host/atomicfile", "wal"}},
+	"internal/activity": {pure: true},
+	"node/status/journal": {imports: []string{
+		"node/machine", "node/status/findings", "node/status/silence", "internal/sites/silentsite", "internal/sites/sitereport", "node/status/events", "node/status/nodestatus", "internal/health", "internal/host/atomicfile", "wal"}},
 	"node/status/nodestatus": {imports: []string{
-		"internal/mqtt/bridge", "internal/activity", "internal/host/printable", "internal/sites/silentsite", "internal/mosquitto/conf",
+		"node/status/silence", "internal/mqtt/bridge", "internal/activity", "internal/host/printable", "internal/sites/silentsite", "internal/mosquitto/conf",
 		"internal/health", "internal/host/shell", "internal/sites/sitereport", "node/status/findings", "node/serving/frontend", "protocol"}},
 }

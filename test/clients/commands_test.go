@@ -145,6 +145,29 @@ func TestAStreamRecordsItsSendersAsTheManualSays(t *testing.T) {
 	}
 }
 
+// startPhoneScript runs the manual's script, whose messages go into the file phone.
+func (l *laptop) startPhoneScript() (stop func()) {
+	const phone = `curl() { printf '%s\n' "$3" >>phone; }; `
+	l.startAt(l.t, l.place, "script.log", l.shell("echo $$ >group; "+phone+recipe(l.t, "operations.md", "--follow"))...)
+	return func() { l.enter("kill -KILL -$(cat group)") } // the harness ends only the shell, and not its pipeline
+}
+
+func TestASilentSenderReachesThePhoneAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	l := newLaptop(t)
+	stream := strings.Replace(recipe(t, "operations.md", "expect_every"), `"5m"`, `"1s"`, 1)
+	must(t, os.WriteFile(l.path("holdfast.toml"), []byte(stream), 0o600))
+	l.serve("holdfast run -c holdfast.toml --store data")
+	l.enter("touch phone")
+	defer l.startPhoneScript()()
+	l.enter("for subject in freezer7.alarm freezer9.air freezer7.air; do nats pub -J readings.$subject 4; done")
+	const subject = `subject "readings.freezer7.air" of stream "READINGS" of account $G `
+	l.await("cat phone", subject+"has fallen silent")
+	l.enter("holdfast status", `has 1 silent subject: "readings.freezer7.air"`)
+	l.enter("until grep 'has returned' phone; do nats pub -J readings.freezer7.air 4; done", subject)
+}
+
 func TestAnAlarmRunsACommandAsTheManualSays(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -152,9 +175,7 @@ func TestAnAlarmRunsACommandAsTheManualSays(t *testing.T) {
 	l.enter("echo 'store_limit_mb = 32' >holdfast.toml")
 	const run = "holdfast run -c holdfast.toml --store data"
 	node := l.serve(run)
-	const phone = `curl() { printf '%s\n' "$3" >>phone; }; `
-	l.startAt(t, l.place, "script.log", l.shell("echo $$ >group; "+phone+recipe(t, "operations.md", "--follow"))...)
-	defer l.enter("kill -KILL -$(cat group)") // the harness ends only the shell, and not its pipeline
+	defer l.startPhoneScript()()
 	node.Kill()
 	l.serve(run)
 	l.enter("nats stream add ORDERS --subjects 'orders.>' --defaults")

@@ -190,6 +190,14 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		device.Publishes(1, "WILDCARD/a", "stored")
 		check(t, "the stream", strings.Join(tr.contents(tr.stream), " "), "stored")
 	},
+	"SILENT": func(_ *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{Metadata: map[string]string{"holdfast.expect_every": "1s"}})
+		tr.fill(1, "x")
+		tr.await("silent_subjects", `has 1 silent subject: "SILENT.job" (last message at `, `metadata "holdfast.expect_except"`)
+		tr.update(func(c *jetstream.StreamConfig) { c.Metadata["holdfast.expect_except"] = "SILENT.job" })
+		tr.awaitOnly()
+		tr.awaitMessages(1)
+	},
 	"MIRROR": func(t *testing.T, tr *trouble) {
 		tier.NATS(t) // a later skip would leave a stopped mirror on the shared cluster
 		origin := jetstream.StreamConfig{Name: "ORIGIN", Subjects: []string{"origin"}}

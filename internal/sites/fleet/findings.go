@@ -23,9 +23,15 @@ func (s *Site) takeFindings(best *sitereport.Report, current []*entry) {
 			kind, title = health.Other, "a finding of the kind "+f.Kind
 		}
 		text := cmp.Or(f.Cause, title)
-		if f.Count > 1 {
+		switch {
+		case f.Subjects == 1:
+			text = "1 subject is silent"
+		case f.Subjects > 1:
+			text = fmt.Sprintf("%d subjects are silent", f.Subjects)
+		case f.Count > 1:
 			text += fmt.Sprintf(" (and %d more like it)", f.Count-1)
 		}
+		s.SilentSubjects += int64(f.Subjects)
 		s.add(Warning, kind, "%s", text)
 	}
 }

@@ -24,3 +24,14 @@ func TestFindingsAreProblemsOfTheirSite(t *testing.T) {
 		t.Error(problems)
 	}
 }
+
+func TestASiteHasTheCountOfItsSilentSubjects(t *testing.T) {
+	table := NewTable(0)
+	table.Take("s.n1", report(func(r *sitereport.Report) {
+		r.Findings = []sitereport.Findings{{Kind: "silent_subjects", Count: 2, Subjects: 6}}
+	}), at(0))
+	wantSite(t, table, 1, "warning; 6 subjects are silent")
+	if site := table.View(at(1)).Sites[0]; site.SilentSubjects != 6 || site.Problems[0].Kind != "silent_subjects" {
+		t.Errorf("%+v", site)
+	}
+}

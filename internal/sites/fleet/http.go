@@ -43,6 +43,7 @@ var (
 	freeBytes        = describe("site_free_bytes", "The free space of the member that has the least.", "site")
 	memberLag        = describe("site_member_lag_entries", "The largest lag of a connected member.", "site")
 	sourceLag        = describe("site_source_lag_messages", "The largest lag of a source or mirror.", "site")
+	silentSubjects   = describe("site_silent_subjects", "The silent subjects of the site's streams.", "site")
 	backupAge        = describe("site_backup_age_seconds", "The time since the site's last backup.", "site")
 	archiveLag       = describe("site_archive_lag_seconds", "The largest lag of the site's archives.", "site")
 	certificateLeft  = describe("site_certificate_remaining_seconds", "The time until the site's first certificate expires.", "site")
@@ -86,7 +87,7 @@ func (view collector) Collect(out chan<- prometheus.Metric) {
 		for desc, value := range map[*prometheus.Desc]*int64{
 			memberCount: new(int64(len(s.Members))), membersConnected: new(int64(s.connected())), storeBytes: &s.StoreBytes, freeBytes: &s.FreeBytes,
 			memberLag: &s.MemberLag, sourceLag: &s.SourceLag, backupAge: s.BackupAgeSeconds, certificateLeft: s.CertificateSeconds,
-			archiveLag: s.ArchiveLagSeconds,
+			archiveLag: s.ArchiveLagSeconds, silentSubjects: &s.SilentSubjects,
 		} {
 			if value != nil {
 				gauge(desc, *value, s.Name)

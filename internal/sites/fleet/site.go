@@ -46,6 +46,8 @@ type Site struct {
 	FreeBytes  int64 `json:"free_bytes"`
 	MemberLag  int64 `json:"member_lag"` // log entries
 	SourceLag  int64 `json:"source_lag"` // messages
+	// SilentSubjects counts those of all the site's streams.
+	SilentSubjects int64 `json:"silent_subjects,omitempty"`
 	// Backlog is what the hub has yet to copy from the site.
 	Backlog sitereport.Backlog `json:"backlog,omitzero"`
 	// BackupAgeSeconds is nil if no backup is known. CertificateSeconds is the time until the first

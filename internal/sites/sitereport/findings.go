@@ -16,6 +16,8 @@ type Findings struct {
 	Count int    `json:"count"`
 	// Cause is that of the oldest. Only the first kinds in the leader's report have one.
 	Cause string `json:"cause,omitempty"`
+	// Subjects is the number of silent subjects, for that kind.
+	Subjects int `json:"subjects,omitempty"`
 }
 
 func boundFindings(all []Findings) (bounded []Findings) {
@@ -24,7 +26,9 @@ func boundFindings(all []Findings) (bounded []Findings) {
 			f.Cause = ""
 		}
 		kind := word(f.Kind[:min(len(f.Kind), maxKindBytes)])
-		bounded = append(bounded, Findings{Kind: kind, Count: min(max(f.Count, 1), maxCount), Cause: printable.Line(f.Cause, maxCauseBytes)})
+		bounded = append(bounded, Findings{
+			Kind: kind, Count: min(max(f.Count, 1), maxCount), Cause: printable.Line(f.Cause, maxCauseBytes), Subjects: min(max(f.Subjects, 0), maxCount),
+		})
 	}
 	return bounded
 }

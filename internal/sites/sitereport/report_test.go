@@ -20,7 +20,7 @@ func TestTheLargestReportFitsAndIsRead(t *testing.T) {
 	}
 	r.Warnings, r.WarningCount, r.Stalled = r.Alarms, math.MaxInt, long
 	r.WarningKinds = r.Alarms
-	r.Findings, r.FindingCount = slices.Repeat([]Findings{{long, math.MaxInt, long}}, 100), math.MaxInt
+	r.Findings, r.FindingCount = slices.Repeat([]Findings{{long, math.MaxInt, long, math.MaxInt}}, 100), math.MaxInt
 	r.Backlog = Backlog{math.MaxInt64, math.MaxInt64, math.MaxInt64}
 	r.Authorities, r.HubAddresses, r.HubHosts = r.Alarms, r.Alarms, r.Alarms
 	r.IntervalSeconds, r.Rare = math.MaxInt64, true

@@ -35,7 +35,8 @@ export function findingCards(findings, { linked = false, mayAct = false }) {
     const buttons = mayAct && isKnown ? remedyButtons(group, stream, consumer) : [];
     return h("section", `card alarm ${counted.length > 0 ? "bad" : "warn"}`,
       ...group.flatMap((finding) => [h("h3", "", ...prose(sentence(finding.cause))), ...remedy(finding)]),
-      h("small", "", `Began ${ago(began)}. `, linked && isKnown && !!consumer && !removed && link(["streams", stream, "consumers", consumer], {}, "Open the consumer")),
+      h("small", "", `Began ${ago(began)}. `, linked && isKnown && !!consumer && !removed && link(["streams", stream, "consumers", consumer], {}, "Open the consumer"),
+        linked && group.some(({ kind }) => kind === "silent_subjects") && link(["streams", stream, "silent"], {}, "List the silent subjects")),
       buttons.length > 0 && h("div", "actions", ...buttons));
   });
 }

@@ -1,14 +1,14 @@
-// One stream, with a tab each for its messages, consumers, subjects and configuration.
+// One stream, with a tab each for its messages, consumers, subjects, silent subjects and configuration.
 
 import { h, name } from "../static/dom.js";
-import { bytes, count, exact } from "../static/format.js";
+import { bytes, count, exact, plural } from "../static/format.js";
 import { Refusal, get } from "./api.js";
 import { consumersTab } from "./consumers.js";
 import { link } from "./links.js";
 import { messagesTab } from "./messages.js";
 import { configCard } from "./payload.js";
 import { publishButton } from "./publish.js";
-import { ago, errorText, figures, heading, pager, search, set, tab, table } from "./widgets.js";
+import { ago, errorText, figures, heading, pager, search, set, tab, table, when } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
 /** @import { Page, Route, Stream, View } from "./types.js" */
@@ -18,6 +18,7 @@ const tabs = new Map([
   ["messages", messagesTab],
   ["consumers", consumersTab],
   ["subjects", subjectsTab],
+  ["silent", silentTab],
   ["configuration", async (_, stream) => [configCard(stream.config)]],
 ]);
 
@@ -35,7 +36,8 @@ export async function streamView(route, stream, chosen = "messages") {
     if (!(error instanceof Refusal) || error.passes || error.status === 401) throw error;
     return [h("p", "card note", errorText(error))]; // the other tabs may be open to this user
   });
-  const links = [...tabs.keys()].map((each) => tab(link(["streams", stream, each], {}, each), each === chosen));
+  const expectsMessages = !!config.metadata?.["holdfast.expect_every"];
+  const links = [...tabs.keys()].filter((each) => each !== "silent" || expectsMessages).map((each) => tab(link(["streams", stream, each], {}, each), each === chosen));
   return {
     title: stream,
     live: !!route.query.live,
@@ -62,6 +64,26 @@ async function subjectsTab(route, { config }) {
     table(page.items, page.next ? "Nothing matches in this part of the subjects. Try the next page." : "No subject.",
       ["Subject", "wide", ({ subject }) => link(["streams", config.name, "messages"], { subject }, name(subject))],
       ["Messages", "number", (row) => exact(row.messages)]),
+    pager(route, page),
+  ];
+}
+
+/**
+ * @param {Route} route
+ * @param {Stream} stream
+ * @returns {Promise<Child[]>}
+ */
+async function silentTab(route, { config }) {
+  /** @type {Page<{subject: string, last: string}> & {count: number}} */
+  const page = await get(route, ["streams", config.name, "silent"], { match: route.query.match, offset: route.query.offset });
+  const period = config.metadata?.["holdfast.expect_every"] ?? "";
+  return [
+    search(route, "Subject"),
+    page.count > 0 && h("p", "card note", `${plural(page.count, "subject is", "subjects are")} silent, with no message for more than `, name(period), "."),
+    table(page.items, page.count > 0 ? "No silent subject matches." : "No subject is silent.",
+      ["Subject", "wide", ({ subject }) => link(["streams", config.name, "messages"], { subject }, name(subject))],
+      ["Last message", "number optional", ({ last }) => when(last)],
+      ["Age", "number", ({ last }) => ago(last)]),
     pager(route, page),
   ];
 }

@@ -46,7 +46,7 @@
 /**
  * @typedef {object} Stream
  * @property {{name: string, description?: string, subjects?: string[], retention: string, max_msgs_per_subject: number,
- *   max_msgs: number, max_bytes: number, discard: string}} config
+ *   max_msgs: number, max_bytes: number, discard: string, metadata?: Record<string, string>}} config
  * @property {number} [rate] messages a second
  * @property {{consumer: string, messages: number}} [backlog]
  * @property {{messages: number, bytes: number, first_seq: Seq, last_seq: Seq, last_ts: string, num_subjects?: number, consumer_count: number}} state

@@ -8,14 +8,14 @@ import { clock, dayOf, exact, moment } from "./format.js";
 /** @import { EventList, SiteEvent, Tone } from "./types.js" */
 
 /** These events are no problems of the status, but an operator looks for them. */
-const unplanned = ["start_after_crash", "start_after_reboot", "stop_after_error", "paused", "not_serving", "member_down", "bridge_down"];
+const unplanned = ["start_after_crash", "start_after_reboot", "stop_after_error", "paused", "not_serving", "member_down", "bridge_down", "subject_silent"];
 
 /**
  * @param {SiteEvent} event
  * @returns {Tone}
  */
 function toneOf({ kind, severity, ends }) {
-  if (ends) return "good";
+  if (ends || kind === "subject_returned") return "good";
   if (severity === "alarm") return "bad";
   return severity || unplanned.includes(kind) ? "warn" : "plain";
 }

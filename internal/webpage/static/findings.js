@@ -19,6 +19,7 @@ const titles = {
   mqtt_weak_certificates: "MQTT devices have weak certificates",
   mqtt_refused: "MQTT clients were refused",
   refused_device: "MQTT clients are held up",
+  silent_subjects: "Senders have fallen silent",
   wrong_wildcard: "A stream's subject has a wildcard of MQTT",
   will_lose_messages: "Unread messages will be lost",
   mqtt_left_messages: "MQTT messages wait for another user of a client ID",

@@ -26,6 +26,11 @@ const (
 	StreamPurged    = "stream_purged"
 	ConsumerDeleted = "consumer_deleted" // a durable one
 
+	// These are about the subjects of a stream that expects regular messages. An event with a count may stand for many subjects.
+	SubjectSilent   = "subject_silent"
+	SubjectReturned = "subject_returned"
+	SilenceEnded    = "silence_ended" // without a new message
+
 	// NoResponse comes from a Follower, and not from a member.
 	NoResponse = "no_response"
 

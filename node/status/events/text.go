@@ -21,7 +21,7 @@ type Printer struct {
 	width int // of the column of members
 }
 
-// Lines returns a line for each event. The time and the members are one word each, and the beginning of a problem has its severity as the third.
+// Lines returns a line for each event. The time and the members are one word each, and the third is the label, if there is one.
 func (p *Printer) Lines(all []Event) string {
 	for i := range all {
 		p.width = max(p.width, len(all[i].members()))
@@ -51,11 +51,14 @@ func (e *Event) members() string {
 	return printable.Line(strings.Join(names, ","), maxLineBytes)
 }
 
+// labels let a script select the kinds that have no severity.
+var labels = map[string]string{SubjectSilent: "SILENT: ", SubjectReturned: "RETURNED: ", SilenceEnded: "ENDED: "}
+
 func (e *Event) label() string {
 	if e.Severity != "" && !e.Ends && !e.Continues {
 		return printable.Line(strings.ToUpper(string(e.Severity)), maxLineBytes) + ": "
 	}
-	return ""
+	return labels[e.Kind]
 }
 
 // Remarks returns a line for each reason why the list may be incomplete.

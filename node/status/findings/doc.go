@@ -15,6 +15,7 @@
 //	inbox.go     clients that get no responses
 //	site.go      the sites that have reached their bytes a day
 //	spelling.go  the streams that stay empty, because a subject is spelt like an MQTT filter
+//	silentsubjects.go the streams with silent subjects, which package silence finds
 //	backup.go    the age of the last backup, and a nightly backup that fails
 //
 // The rules need only the replicated state. A waiting pull request would get any message that is ready, so a

@@ -47,7 +47,7 @@ var Kinds = func() (names []string) {
 }()
 
 // Finding is a problem of the application or of its upkeep, which does not keep the cluster from serving.
-// It has no payload of any message, and only its Remedy may name a topic.
+// It has no payload of any message, and only its Remedy may name a topic. The Cause of SilentSubjects names subjects.
 type Finding struct {
 	Kind string `json:"kind"`
 	// Account, Stream and Consumer are "" unless the finding is about a consumer; that of a stream has the first two.

@@ -15,7 +15,7 @@ import (
 
 const (
 	retention = 30 * 24 * time.Hour
-	// All lines and samples, and the facts, fit into the file's slots.
+	// All lines, samples and marks, and the facts, fit into the file's slots.
 	maxLines   = 1000
 	maxSamples = 3000
 	// An occurrence repeats the one before it if it begins within repeatWindow of that one's beginning. A series gets one
@@ -137,6 +137,7 @@ type book struct {
 	lines   []*line // in the order of First
 	samples []*sample
 	facts   facts
+	marks   marks
 }
 
 func newBook() *book {

@@ -10,6 +10,7 @@
 //	watch.go    which events follow from the status
 //	shortage.go the refusals and the likely cause of a shortage
 //	sites.go    the lines about the silent sites of a hub
+//	subjects.go the events about silent subjects, and what a restart needs to know of them
 //	book.go     the lines and samples in RAM: repetitions and limits
 //	dates.go    the dates of moments, after the clock was set or the machine was paused
 //	save.go     which records are written when

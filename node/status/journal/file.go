@@ -33,7 +33,7 @@ const (
 	blockBytes  = 4096
 )
 
-// record has one of Line, Sample and Facts. Its other fields describe the journal at the time of the write, so that no
+// record has one of Line, Sample, Facts and Mark. Its other fields describe the journal at the time of the write, so that no
 // head of the file needs a write of its own. The highest serial number has their last values.
 type record struct {
 	Serial    uint64        `json:"serial"`
@@ -46,6 +46,7 @@ type record struct {
 	Line   *line   `json:"line,omitempty"`
 	Sample *sample `json:"sample,omitempty"`
 	Facts  *facts  `json:"facts,omitempty"`
+	Mark   *mark   `json:"mark,omitempty"`
 }
 
 // state returns nil for a record without content.
@@ -57,6 +58,8 @@ func (r *record) state() *stored {
 		return &r.Sample.stored
 	case r.Facts != nil:
 		return &r.Facts.stored
+	case r.Mark != nil:
+		return &r.Mark.stored
 	}
 	return nil
 }

@@ -48,6 +48,8 @@ func load(c content, now Reading) (*book, ledger, *record) {
 			byID[last.Line.ID] = last.Line
 		case last.Sample != nil:
 			b.samples = append(b.samples, last.Sample)
+		case last.Mark != nil:
+			b.marks.load(last.Mark)
 		case last.Facts.Values != nil:
 			b.facts = *last.Facts
 		}
@@ -84,6 +86,11 @@ func (b *book) records(yield func(record) bool) {
 			return
 		}
 	}
+	for _, m := range b.marks.all {
+		if !yield(record{Mark: m}) {
+			return
+		}
+	}
 	for _, s := range b.samples {
 		if !yield(record{Sample: s}) {
 			return
@@ -92,8 +99,8 @@ func (b *book) records(yield func(record) bool) {
 	yield(record{Facts: &b.facts})
 }
 
-// floors returns a function that says how much credit the write of a record must leave.
-func (b *book) floors() func(record) time.Duration {
+// floors returns a function that says how much credit the write of a record must leave. The marks of a stop are rare.
+func (b *book) floors(isStopping bool) func(record) time.Duration {
 	recent := map[string]int{}
 	for _, l := range b.lines {
 		if !l.isSaved || b.date(b.now).Sub(b.date(l.Last)) < 24*time.Hour {
@@ -105,6 +112,8 @@ func (b *book) floors() func(record) time.Duration {
 		case r.Sample != nil:
 			return reserve / 2
 		case r.Line != nil && (r.Line.Count > 1 || recent[r.Line.Kind] > rareLines):
+			return reserve
+		case r.Mark != nil && b.marks.repeats > rareLines && !isStopping:
 			return reserve
 		}
 		return 0
@@ -134,7 +143,7 @@ func (l *ledger) choose(b *book, stop *line) (chosen []record) {
 	}
 	l.earn(&b.calendar)
 	isPaid := map[int]bool{} // by block
-	floorOf, free := b.floors(), 1
+	floorOf, free := b.floors(stop != nil), 1
 	for _, r := range unsaved {
 		for isUsed[free] {
 			free++

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/internal/health"
 	"holdfast/node/status/events"
+	"holdfast/node/status/findings"
 	"holdfast/node/status/nodestatus"
 )
 
@@ -234,11 +235,14 @@ func problemsOf(s *nodestatus.Status) (all []problem) {
 		all = append(all, problem{key: keyOf(p.Kind, p.Severity, "", withoutFigures(p.Text)), text: p.Text})
 	}
 	for _, f := range s.Findings {
+		if f.Kind == findings.SilentSubjects { // its subjects have events of their own
+			continue
+		}
 		subject := fmt.Sprintf("%q", []string{f.Stream, f.Consumer, f.Member, f.Site, f.Reason, f.Client})
 		all = append(all, problem{key: keyOf(f.Kind, health.Finding, f.Account, subject), text: f.Cause, since: f.Since})
 	}
 	for _, kind := range health.FindingKinds {
-		if more := unlisted(s, kind.Name); more > 0 {
+		if more := unlisted(s, kind.Name); more > 0 && kind.Name != findings.SilentSubjects {
 			text := fmt.Sprintf("%s; %d more findings of this kind are not listed", kind.Title, more)
 			all = append(all, problem{key: keyOf(kind.Name, health.Finding, "", "more"), text: text})
 		}

@@ -8,6 +8,7 @@ import (
 	"holdfast/internal/mqtt/bridge"
 	"holdfast/internal/sites/silentsite"
 	"holdfast/node/status/findings"
+	"holdfast/node/status/silence"
 )
 
 // Status is the node's report for `holdfast status` and /status. Log positions are zero while
@@ -60,6 +61,9 @@ type Status struct {
 	FindingCounts map[string]int `json:"finding_counts,omitempty"`
 	// LossFindings has all of this node's findings about lost messages, whether or not Findings lists them.
 	LossFindings findings.ByConsumer `json:"-"`
+	// SilentSubjects counts those of all streams. ExpectingStreams has each stream that expects regular messages.
+	SilentSubjects   int               `json:"silent_subjects,omitempty"`
+	ExpectingStreams []*silence.Stream `json:"-"`
 	// Usage is nil until the node accepts clients.
 	Usage *Usage `json:"usage,omitempty"`
 	// Uplinks has this node's leaf node remotes, by account.

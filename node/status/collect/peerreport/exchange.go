@@ -12,6 +12,7 @@ import (
 	"holdfast/node/status/collect/workmeter"
 	"holdfast/node/status/findings"
 	"holdfast/node/status/nodestatus"
+	"holdfast/node/status/silence"
 	"holdfast/protocol"
 )
 
@@ -63,6 +64,8 @@ type Report struct {
 	Repairs *nodestatus.RepairStatus `json:"repairs,omitempty"`
 	// Findings has the first of the findings that it has seen itself, while its state is current.
 	Findings findings.List `json:"findings,omitzero"`
+	// Silence is its last sample of silent subjects. It is nil unless the member has served ever since.
+	Silence *silence.View `json:"silence,omitempty"`
 	// Displacements are those of its own devices.
 	Displacements []findings.Displacement `json:"displacements,omitempty"`
 	// Clients are those of its own listeners. It is nil until it accepts clients.

@@ -71,11 +71,16 @@ func logClockOf(m *member.Member) (now, date int64) {
 	return now, m.Machine().Date(now)
 }
 
+// isCurrent reports whether this member serves, and has applied nearly all of the log.
+func (o *Observer) isCurrent(s *nodestatus.Status) bool {
+	return s.Serving && s.Waiting == "" && o.member.KeepsUp()
+}
+
 // tickFindings starts a sample if one is due. A member whose state may be stale takes none. It goes on showing
 // its last findings, but does not report them to the others.
 func (o *Observer) tickFindings(s *nodestatus.Status, srv *natsembed.Server) {
 	w := &o.findings
-	if !s.Serving || s.Waiting != "" || !o.member.KeepsUp() {
+	if !o.isCurrent(s) {
 		w.interrupted, w.shared = true, findings.List{}
 		return
 	}
@@ -188,7 +193,7 @@ func (o *Observer) FreeSpace(s *nodestatus.Status) (space findings.Space) {
 
 // mergeFindings renews the list that the status shows.
 func (o *Observer) mergeFindings(s *nodestatus.Status) {
-	lists := []findings.List{o.findings.own}
+	lists := []findings.List{o.findings.own, o.silences.findings}
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Connected && m.Name != s.Name {
 			lists = append(lists, o.reports.reportOf(m.Name, s).Findings)

@@ -154,7 +154,9 @@ func siteFindings(s *nodestatus.Status) (kinds []sitereport.Findings, count int)
 			continue
 		}
 		kind := sitereport.Findings{Kind: f.Kind, Count: s.FindingCounts[f.Kind]}
-		if s.Leader == s.Name {
+		if f.Kind == findings.SilentSubjects { // its cause names subjects, and the fleet's page has no login
+			kind.Subjects = s.SilentSubjects
+		} else if s.Leader == s.Name {
 			kind.Cause = f.Cause
 		}
 		kinds, count = append(kinds, kind), count+kind.Count

@@ -27,6 +27,7 @@ import (
 	"holdfast/node/status/internal/statuspage"
 	"holdfast/node/status/monitor"
 	"holdfast/node/status/nodestatus"
+	"holdfast/node/status/silence"
 	"holdfast/protocol"
 )
 
@@ -38,6 +39,13 @@ type Loop interface {
 	CallWithin(ctx context.Context, f func()) error
 }
 
+// Journal keeps the silences of sites and of subjects across a restart. See journal.Journal.
+type Journal interface {
+	RecallSilentSites([]silentsite.Site)
+	SilenceMarks() (all []silence.Mark, isLoaded bool)
+	NoteSilences(*silence.Result)
+}
+
 // Options are what an Observer needs.
 type Options struct {
 	Config   *config.Config // as of the start
@@ -47,6 +55,7 @@ type Options struct {
 	Notify   *host.Notifier
 	Meter    *workmeter.Meter
 	History  *history.History
+	Journal  Journal
 	Peers    *peering.Peers
 	Reloader *reload.Reloader
 	Record   *record.Keeper
@@ -56,8 +65,6 @@ type Options struct {
 
 	RateLimits      *ratelimit.Limits
 	StoreLimitBytes int64 // 0 for none
-	// RecallSilentSites marks the sites that were silent before the node's start.
-	RecallSilentSites func([]silentsite.Site)
 }
 
 // Observer publishes the status of one node.
@@ -69,6 +76,7 @@ type Observer struct {
 	notify  *host.Notifier
 	meter   *workmeter.Meter
 	limits  *ratelimit.Limits
+	journal Journal
 	peers   *peering.Peers
 	member  *member.Member
 	links   *natsembed.Links
@@ -85,6 +93,7 @@ type Observer struct {
 	record    recordWatch
 	streams   streamWatch
 	findings  findingWatch
+	silences  silenceWatch
 	holders   holderWatch
 	mqttMeter mqttMeter
 	written   writeMeter
@@ -109,8 +118,7 @@ func New(options Options) *Observer {
 	o.upkeep.deployment = watchDeployment(o.config)
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, ramDiskMB: o.config.RAMDiskMB, logger: options.Logger}
 	o.archives = watchArchives(o.config)
-	o.limits = options.RateLimits
-	o.sites.recall = options.RecallSilentSites
+	o.limits, o.journal = options.RateLimits, options.Journal
 	o.record = watchRecord(o.config, options.Record, options.NextWait)
 	o.SetFleet(o.config.Fleet, o.config.Hub)
 	o.watchFindings()
@@ -182,6 +190,7 @@ func (o *Observer) Publish(ticks int, srv *natsembed.Server, listens bool) *node
 	o.notifySystemd(status) // whoever learns that the node is ready may read the status at once
 	o.recordHistory(status)
 	o.tickFindings(status, srv)
+	o.tickSilences(status)
 	return status
 }
 

@@ -37,6 +37,7 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 		AvoidsLeading: o.config.Cluster.AvoidLeading, Findings: o.findings.shared, OrdersEmpty: o.record.ordersEmpty}
 	p.own.HeardBoots = p.heardBoots(members)
 	p.own.Boot = p.boot.Load() // after those of the others; see Report.HeardBoots
+	p.own.Silence = o.silences.sharedView(s)
 	o.mergeFindings(s)
 	if r := s.Repairs; r.Entries > 0 || r.Waiting > 0 || r.DiskFailing {
 		p.own.Repairs = &r

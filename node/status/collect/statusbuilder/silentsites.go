@@ -21,7 +21,6 @@ const siteLookInterval = 2 * time.Second
 // siteWatch finds the silent sites of a hub. The loop owns it.
 type siteWatch struct {
 	silentsite.Watch
-	recall   func([]silentsite.Site) // see Options.RecallSilentSites
 	lookedAt time.Time
 	overdue  []silentsite.Site // nil before the first look; earlier statuses keep their list
 	warnings []health.Problem
@@ -34,7 +33,7 @@ func (o *Observer) describeSilentSites(s *nodestatus.Status) {
 		now := o.member.LogTime()
 		w.lookedAt, w.overdue = time.Now(), overdueSites(o.member.Machine(), now)
 		if len(w.overdue) > 0 {
-			w.recall(w.overdue)
+			o.journal.RecallSilentSites(w.overdue)
 		}
 		storesReports := s.Shortage == "" && s.MemoryShortage == ""
 		w.Judge(w.overdue, now, storesReports)

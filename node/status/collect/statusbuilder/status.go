@@ -55,6 +55,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	o.archives.describe(s, o.reports.reportOf(s.Leader, s))
 	s.Findings, s.FindingCounts = o.findings.merged.Findings, o.findings.merged.Counts
 	s.LossFindings = o.findings.own.Losses
+	s.SilentSubjects, s.ExpectingStreams = o.silences.count, o.silences.last.Streams
 	o.describeRepairs(s)
 	o.upkeep.describe(s)
 	o.upkeep.backups.describe(s, local.Foundings)

@@ -11,6 +11,8 @@ import (
 var (
 	findingCount = describe("findings", "The number of findings of that kind.", "kind")
 	findingStart = describe("finding_start_timestamp_seconds", "When a finding began.", "kind", "account", "stream", "consumer", "member")
+
+	silentSubjects = describe("stream_silent_subjects", "The silent subjects of a stream that expects regular messages.", "account", "stream")
 )
 
 // collectFindings leaves the names of ephemeral consumers out, because their series would have no bound over time.
@@ -18,6 +20,9 @@ var (
 func collectFindings(to sink, s *nodestatus.Status) {
 	for _, kind := range findings.Kinds {
 		to.gauge(findingCount, float64(s.FindingCounts[kind]), kind)
+	}
+	for _, stream := range s.ExpectingStreams[:min(len(s.ExpectingStreams), maxListed)] {
+		to.gauge(silentSubjects, float64(len(stream.Silent)), stream.Account, stream.Stream)
 	}
 	seen := map[[5]string]bool{}
 	for _, f := range slices.Concat(s.Findings, s.LossFindings[:min(len(s.LossFindings), maxListed)]) {

@@ -19,6 +19,7 @@ import (
 	"holdfast/node/status/collect/streamstats"
 	"holdfast/node/status/findings"
 	"holdfast/node/status/nodestatus"
+	"holdfast/node/status/silence"
 	"holdfast/test/tier"
 )
 
@@ -34,8 +35,8 @@ const (
 func fullScrape() string {
 	return scrape(&nodestatus.Status{
 		Level: 2, Foundings: []string{"epoch 1"}, Role: "leader", LastBackup: time.Now(), Archives: []nodestatus.ArchiveStatus{{Target: "dir"}},
-		MemoryHolders: []holder.Holder{{Kind: holder.Keys}},
-		Findings:      []nodestatus.Finding{{Kind: "no_worker"}}, Bridges: []bridge.Status{{Name: "b", SpaceSeconds: new(int64)}},
+		MemoryHolders: []holder.Holder{{Kind: holder.Keys}}, ExpectingStreams: []*silence.Stream{{}},
+		Findings: []nodestatus.Finding{{Kind: "no_worker"}}, Bridges: []bridge.Status{{Name: "b", SpaceSeconds: new(int64)}},
 		Uplinks: []nodestatus.UplinkStatus{{Account: "A"}}, Certificates: []nodestatus.CertificateStatus{{Use: "tls"}},
 		Sources: nodestatus.SourcesStatus{Worst: []nodestatus.SourceStatus{{Stream: "S"}}},
 		Members: []nodestatus.MemberStatus{{Name: "n1", Version: "v1", Lag: new(uint64), Joining: &nodestatus.JoiningStatus{Total: 1}}},

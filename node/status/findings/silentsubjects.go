@@ -1,0 +1,40 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"holdfast/node/machine"
+	"holdfast/node/status/silence"
+)
+
+// SilentSubjects is the kind of finding for a stream with silent subjects.
+const SilentSubjects = "silent_subjects"
+
+// maxNamedSubjects keeps the cause short enough for a heading in the console.
+const maxNamedSubjects = 5
+
+// OfSilentSubjects returns one finding for each stream that has silent subjects.
+func OfSilentSubjects(streams []*silence.Stream) List {
+	all := newListing(listedOfKind)
+	for _, s := range streams {
+		if len(s.Silent) == 0 {
+			continue
+		}
+		var named []string
+		for _, last := range s.Newest[:min(len(s.Newest), maxNamedSubjects)] {
+			named = append(named, fmt.Sprintf("%.100q (last message at %s)", last.Subject, silence.FormatDate(last)))
+		}
+		cause := fmt.Sprintf("stream %q of account %s has %s: %s", s.Stream, s.Account, counted(uint64(len(s.Silent)), "silent subject"), strings.Join(named, ", "))
+		if more := len(s.Silent) - len(named); more > 0 {
+			cause += fmt.Sprintf(", and %d more, which the console lists", more)
+		}
+		all.add(Finding{
+			Kind: SilentSubjects, Account: s.Account, Stream: s.Stream, Cause: cause,
+			Remedy: fmt.Sprintf("check the senders and their connections; if a subject is irregular or retired, add it to the stream's metadata %q", machine.ExpectExceptKey),
+			Since:  time.Unix(0, s.Oldest.Date).Add(s.Every).Truncate(time.Second).UTC(),
+		})
+	}
+	return all.list()
+}
