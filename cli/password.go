@@ -14,8 +14,8 @@ func userPasswordCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "password NAME",
 		Short: "Give a user a new password, and later end the old one",
-		Long: `Print a new password and its login, such as NAME.2, and write both into the user's
-context. The old password keeps working until you run the command with --finish.
+		Long: `Print a new password and its login, such as NAME.2, and update the user's files
+in clients. The old password keeps working until you run the command with --finish.
 Each step takes effect with a deploy or a reload.`,
 		Example: `  holdfast user password billing
   holdfast user password billing --finish`,
@@ -42,10 +42,12 @@ Each step takes effect with a deploy or a reload.`,
 }
 
 func (t *userTarget) beginPasswordChange(out io.Writer, table *site.UserTable) error {
-	var context string
-	password, err := table.BeginPasswordChange(func(password string) (err error) {
-		context, err = t.accept(&table.User, password)
-		return err
+	password, err := table.BeginPasswordChange(func(password string) error {
+		if err := t.check(); err != nil || t.site == nil {
+			return err
+		}
+		// A table does not say whether its subjects were given as topics. So such a user gets a context only if it has one.
+		return t.site.SaveClient(&site.UserLogin{User: table.User, Password: password, IsDevice: hasOnlySubjects(&table.User)})
 	})
 	if err != nil {
 		return fmt.Errorf("the password was not changed:\n%w", err)
@@ -54,7 +56,10 @@ func (t *userTarget) beginPasswordChange(out io.Writer, table *site.UserTable) e
 	fmt.Fprintf(out, "added a password for user %s to %s\n", table.Name, strings.Join(table.Files, ", "))
 	fmt.Fprintln(out, "login:       ", logins[len(logins)-1])
 	fmt.Fprintln(out, "password:    ", password)
-	fmt.Fprintln(out, "inbox prefix:", table.InboxPrefix(), "(as before)")
+	context := t.contextOf(table.Name)
+	if context != "" || t.site == nil || !hasOnlySubjects(&table.User) {
+		fmt.Fprintln(out, "inbox prefix:", table.InboxPrefix(), "(as before)")
+	}
 	if context != "" {
 		fmt.Fprintln(out, "context:     ", context, "(works after the deploy)")
 		if previous := t.site.PreviousContext(table.Name); previous != "" {

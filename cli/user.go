@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -18,7 +17,6 @@ import (
 	"holdfast/internal/host/sitepath"
 	"holdfast/internal/host/unit"
 	"holdfast/internal/host/unit/unitpath"
-	"holdfast/internal/mqtt/natsmap"
 	"holdfast/node"
 	"holdfast/node/config"
 )
@@ -35,61 +33,6 @@ func userCommand() *cobra.Command {
 	for _, sub := range []*cobra.Command{userAddCommand(), userListCommand(), userPasswordCommand(), userRemoveCommand()} {
 		prepare(sub)
 		cmd.AddCommand(sub)
-	}
-	return cmd
-}
-
-func userAddCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "add NAME",
-		Short: "Add a user with a new password",
-		Long: `Append a [[user]] table to site.toml, and print the new password. The table has
-only its hash. The command also writes a context for the nats command into the
-directory clients. In a directory from plain init, it appends the table to every
-member's file. Outside a site's directory, it changes the service's configuration
-in /etc/holdfast. It changes nothing if the result would be invalid.
-
-The user can log in after a deploy or a reload. To change its rights, edit its table.`,
-		Example: `  holdfast user add sensor --publish 'readings.>'
-  holdfast user add boiler --publish-topics 'sensors/boiler/#' --subscribe-topics 'commands/boiler/+'
-  holdfast user add billing --consume ORDERS/worker --write-buckets invoices`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
-	}
-	var u config.User
-	flags := cmd.Flags()
-	open := userTargetFlags(cmd, "append to this one configuration `FILE` instead")
-	flags.StringVar(&u.Account, "account", "", "the user's `ACCOUNT`, if it is not the only one with JetStream")
-	flags.StringVar(&u.NKey, "nkey", "", "log in with this public `KEY` instead of a password")
-	flags.BoolVar(&u.Admin, "admin", false, "allow everything in the account")
-	flags.StringSliceVar(&u.Publish, "publish", nil, "comma-separated `SUBJECTS` to publish to")
-	flags.StringSliceVar(&u.Subscribe, "subscribe", nil, "`SUBJECTS` to subscribe and respond to")
-	publishTopics := flags.StringSlice("publish-topics", nil, "comma-separated MQTT topic `FILTERS` to publish to")
-	subscribeTopics := flags.StringSlice("subscribe-topics", nil, "MQTT topic `FILTERS` to subscribe to")
-	flags.StringSliceVar(&u.Consume, "consume", nil, "consumers to receive from, each as `STREAM/CONSUMER`")
-	flags.StringSliceVar(&u.Read, "read", nil, "`STREAMS` to read")
-	flags.StringSliceVar(&u.ReadBuckets, "read-buckets", nil, "key-value `BUCKETS` and object stores to read")
-	flags.StringSliceVar(&u.WriteBuckets, "write-buckets", nil, "`BUCKETS` to read and write")
-	flags.BoolVar(&u.SharedInbox, "shared-inbox", false, "allow the inbox prefix _INBOX, where users can see each other's responses")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		u.Name = args[0]
-		if err := config.CheckName(u.Name); err != nil {
-			return usagef("user name %q: %v", u.Name, err)
-		}
-		var publishErr, subscribeErr error
-		u.Publish, publishErr = withTopics("publish", u.Publish, *publishTopics)
-		u.Subscribe, subscribeErr = withTopics("subscribe", u.Subscribe, *subscribeTopics)
-		if err := errors.Join(publishErr, subscribeErr); err != nil {
-			return err
-		}
-		if err := checkWildTopics(&u, *publishTopics, *subscribeTopics); err != nil {
-			return err
-		}
-		target, err := open()
-		if err != nil {
-			return err
-		}
-		return target.addUser(cmd.OutOrStdout(), &u)
 	}
 	return cmd
 }
@@ -175,52 +118,15 @@ func openInstalledUsers() (*userTarget, error) {
 	return t, nil
 }
 
-// accept checks the changed files, and saves a user's new password. It returns the path of the user's context, or "".
-func (t *userTarget) accept(u *config.User, password string) (context string, err error) {
-	err = t.check()
-	if err != nil || t.site == nil || password == "" {
-		return "", err
+// contextOf returns the path of a user's context, or "".
+func (t *userTarget) contextOf(user string) string {
+	if t.site == nil || !sitepath.Exists(t.site.ContextFile(user)) {
+		return ""
 	}
-	saved, err := t.site.SaveClient(u, password)
-	if !saved {
-		return "", err
-	}
-	return t.site.ContextFile(u.Name), err
+	return t.site.ContextFile(user)
 }
 
-func (t *userTarget) addUser(out io.Writer, u *config.User) error {
-	var context string
-	password, err := site.AddUser(u, t.files, func(password string) (err error) {
-		context, err = t.accept(u, password)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	printUser(out, u, password, t.files)
-	if context != "" {
-		fmt.Fprintln(out, "context:     ", context)
-	}
-	fmt.Fprintf(out, "\n%s\n", t.apply)
-	return nil
-}
-
-func printUser(out io.Writer, u *config.User, password string, files []string) {
-	fmt.Fprintf(out, "added user %s to %s\n", u.Name, strings.Join(files, ", "))
-	if password != "" {
-		fmt.Fprintln(out, "password:    ", password)
-	}
-	if u.SharedInbox {
-		fmt.Fprintln(out, "inbox prefix:", u.InboxPrefix(), "(private), or the default _INBOX (shared)")
-	} else {
-		fmt.Fprintln(out, "inbox prefix:", u.InboxPrefix(), "(set it in each client of this user)")
-	}
-	for _, subject := range slices.Concat(u.Publish, u.Subscribe) {
-		if natsmap.LooksLikeTopic(subject) {
-			fmt.Fprintf(out, "warning: the subject %q covers no MQTT topic; for a device, use --publish-topics and --subscribe-topics\n", subject)
-		}
-	}
-	if !u.Admin && len(slices.Concat(u.Publish, u.Subscribe, u.Consume, u.Read, u.ReadBuckets, u.WriteBuckets)) == 0 {
-		fmt.Fprintln(out, "note: the user may do nothing yet; add its rights to its table, as docs/operate/users.md describes")
-	}
+// hasOnlySubjects reports whether all rights of a user are of the kinds that an MQTT device can use.
+func hasOnlySubjects(u *config.User) bool {
+	return !u.Admin && !u.SharedInbox && len(slices.Concat(u.Consume, u.Read, u.ReadBuckets, u.WriteBuckets)) == 0
 }

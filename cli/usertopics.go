@@ -22,6 +22,12 @@ func withTopics(flag string, subjects, filters []string) ([]string, error) {
 		}
 	}
 	for _, text := range filters {
+		if mistake, isFound := natsmap.MistakeInFilter(text); isFound {
+			return nil, usagef("--%s-topics: %v", flag, mistake)
+		}
+		if strings.Contains(text, "%c") {
+			return nil, usagef("--%s-topics %s: a user's rights cannot depend on the client ID; write %%u for the user's name", flag, shell.Quote(text))
+		}
 		filter, err := natsmap.ParseFilter(text)
 		if filter.Group != "" {
 			err = errors.New("leave out $share and the group, because a right also covers shared subscriptions")

@@ -12,7 +12,7 @@ var programLayers = map[string]layer{
 	"node/offline":         {imports: []string{"internal/feature", "internal/host/usertext", "internal/host/timetext", "internal/header", "node/recovery/archive", "node/recovery/archive/objects", "node/recovery/backup", "node/recovery/recorder", "node/config", "node/machine", "protocol", "wal"}},
 	"":                     {imports: []string{"cli"}}, // main
 	"cli": {imports: []string{
-		"internal/natsfile",
+		"internal/natsfile", "internal/host/usertext",
 		"internal/host/printable", "internal/mqtt/bridge", "internal/mqtt/mqttlog",
 		"internal/forecast", "internal/host/mounts/fate", "internal/host/mounts", "internal/host/timetext", "internal/host/sitepath", "internal/host/atomicfile", "cli/internal/deploy", "cli/internal/deploy/bundle", "cli/internal/deploy/plan", "cli/internal/deploy/remote", "internal/host/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "protocol", "wal",
 		"internal/sites/fleet", "internal/sites/hubtrust", "internal/sites/tunnel", "cli/internal/site", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/unit",

@@ -33,7 +33,7 @@ func newDeviceSite(t *testing.T, prepare func(*deviceSite)) *deviceSite {
 
 	command, _, _ := strings.Cut(recipe(t, devicesPage, "holdfast init"), "n1=")
 	s.advice = s.run(t, command+"--secure n1="+m.Address(servers.MeshPort))
-	s.run(t, recipe(t, devicesPage, "holdfast user add"))
+	s.run(t, recipe(t, devicesPage, "holdfast user add boiler"))
 	prepare(s)
 	// Another test may have the monitor's port on 127.0.0.1.
 	s.replaceIn(t, "n1/holdfast.toml", "[monitor]\nlisten = \"127.0.0.1", "[monitor]\nlisten = \""+s.host)
@@ -83,6 +83,31 @@ func TestDevicesLogInAsUsersAsTheManualSays(t *testing.T) {
 			t.Errorf("received %q after:\n%s", got, commands)
 		}
 	})
+}
+
+func TestManyDevicesGetTheirUsersAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "mosquitto_pub")
+	t.Parallel()
+	s := newDeviceSite(t, func(s *deviceSite) {
+		must(t, os.WriteFile(s.path("passwords.txt"), []byte(recipe(t, devicesPage, "door1:")), 0o600))
+		s.run(t, recipe(t, devicesPage, "seq -f"))
+		s.run(t, recipe(t, devicesPage, "--stdin"))
+	})
+	const door, freezer = "-u door2 -P 4712-south", `-u freezer300 -P "$(cat clients/freezer300.password)"`
+	for words, isAllowed := range map[string]bool{
+		freezer + " -t readings/freezer300/air":    true,
+		freezer + " -t readings/freezer30/air":     false,
+		door + " -t readings/door2/open":           true,
+		door + " -t status/door2":                  true,
+		door + " -t status/door1":                  false,
+		"-u door2 -P 4711-north -t readings/door2": false,
+	} {
+		out := s.run(t, s.client("mosquitto_pub", "", "-V 5 -q 1 -r -m on "+words)+" || :")
+		if strings.Contains(out, "Not authorized") == isAllowed || isAllowed && out != "" {
+			t.Errorf("%s: %q", words, out)
+		}
+	}
 }
 
 // deviceCertificates makes an authority, and three certificates for one key.

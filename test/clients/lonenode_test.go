@@ -55,7 +55,7 @@ func TestDevicesLogInWithoutAccountsAsTheManualSays(t *testing.T) {
 	t.Parallel()
 	accounts := regexp.MustCompile(`(?s)accounts \{.*?(users: \[.*\}\]).*system_account: SYS`)
 	n := startLoneNode(t, accounts.ReplaceAllString(recipe(t, devicesPage, "no_auth_user"), "authorization { $1 }"))
-	password := n.changeUsers(t, recipe(t, devicesPage, "holdfast user add"))
+	password := n.changeUsers(t, recipe(t, devicesPage, "holdfast user add boiler"))
 
 	n.checkPublish(t, "-t sensors/boiler/heat -u boiler -P "+password, true)
 	n.checkPublish(t, "-t sensors/pump/state -u pump -P secret", true)

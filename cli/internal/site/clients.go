@@ -95,10 +95,11 @@ func (s *Site) clientFiles(u *config.User, password string) ([]file, error) {
 	context["description"] = fmt.Sprintf("user %s of the Holdfast cluster %s", u.Name, s.Cluster)
 	logins := u.Logins()
 	context["user"], context["password"], context["inbox_prefix"] = logins[len(logins)-1], password, u.InboxPrefix()
-	return []file{
-		{path: s.path(ClientsDir, u.Name+".password"), content: []byte(password + "\n"), mode: private},
-		contextFile(s.ContextFile(u.Name), context),
-	}, nil
+	return []file{s.passwordFile(u.Name, password), contextFile(s.ContextFile(u.Name), context)}, nil
+}
+
+func (s *Site) passwordFile(user, password string) file {
+	return file{path: s.path(ClientsDir, user+".password"), content: []byte(password + "\n"), mode: private}
 }
 
 func contextFile(path string, context map[string]any) file {

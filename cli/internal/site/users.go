@@ -3,8 +3,8 @@ package site
 import (
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"os"
+	"strings"
 
 	"golang.org/x/crypto/bcrypt"
 
@@ -27,21 +27,36 @@ func hashOf(password string) (string, error) {
 	return string(hash), err
 }
 
-// AddUser appends the table of a user to configuration files, and then calls accept, which may refuse the result.
-// Unless the user has an nkey, it gets a new password, which AddUser returns.
+// UserLogin is a user with its plain password.
+type UserLogin struct {
+	config.User
+	Password string // "" with an nkey
+	// IsDevice is set for a user of MQTT, which needs no context for the nats command.
+	IsDevice bool
+}
+
+// HashPassword sets the user's hash. It first makes a random password if there is neither one nor an nkey.
+func (l *UserLogin) HashPassword() (err error) {
+	switch {
+	case l.NKey != "":
+	case l.Password == "":
+		l.Password, err = randomPassword(&l.PasswordHash)
+	default: // a person may have chosen it, so each guess must be expensive
+		var hash []byte
+		hash, err = bcrypt.GenerateFromPassword([]byte(l.Password), bcrypt.DefaultCost)
+		l.PasswordHash = string(hash)
+	}
+	return err
+}
+
+// AddUsers appends the tables of users to configuration files, and then calls accept, which may refuse the result.
 // After any error the files are as before.
-func AddUser(u *config.User, files []string, accept func(password string) error) (password string, err error) {
-	if u.NKey == "" {
-		password, err = randomPassword(&u.PasswordHash)
-		if err != nil {
-			return "", err
-		}
+func AddUsers(logins []UserLogin, files []string, accept func() error) error {
+	var tables strings.Builder
+	for i := range logins {
+		tables.WriteString("\n[[user]]\n" + tableOf(logins[i].User))
 	}
-	err = appendAll(files, "\n[[user]]\n"+tableOf(*u), func() error { return accept(password) })
-	if err != nil {
-		return "", fmt.Errorf("user %s was not added:\n%w", u.Name, err)
-	}
-	return password, nil
+	return appendAll(files, tables.String(), accept)
 }
 
 // appendAll appends a text to files, and then calls accept. After any error the files have the same text as before.
@@ -111,22 +126,39 @@ func (s *Site) UserFiles() (files []string) {
 	return files
 }
 
-// SaveClient writes the password and the context of a user, if the site has a directory for them. It reports whether it has.
-// It keeps the old files of a user with two passwords.
-func (s *Site) SaveClient(u *config.User, password string) (bool, error) {
-	if !s.Secure || !sitepath.Exists(s.path(ClientsDir)) {
-		return false, nil
+// SaveClient writes the password and the context of a user, if the site has a directory for them. It keeps the old files of a user with two passwords.
+func (s *Site) SaveClient(l *UserLogin) error {
+	if !s.Secure || !sitepath.Exists(s.path(ClientsDir)) || l.Password == "" {
+		return nil
 	}
-	files, err := s.clientFiles(u, password)
-	if err != nil {
-		return false, err
+	var files []file
+	var err error
+	if l.IsDevice && !sitepath.Exists(s.ContextFile(l.Name)) {
+		files = []file{s.passwordFile(l.Name, l.Password)}
+	} else if files, err = s.clientFiles(&l.User, l.Password); err != nil {
+		return err
 	}
 	var previous []file
-	if u.PreviousPasswordHash != "" {
-		previous, err = s.previousFiles(u.Name)
+	if l.PreviousPasswordHash != "" {
+		previous, err = s.previousFiles(l.Name)
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
-	return true, writeAll(append(previous, files...))
+	return writeAll(append(previous, files...))
+}
+
+// SaveNewClients is SaveClient for new users. After an error, none of them has files.
+func (s *Site) SaveNewClients(logins []UserLogin) error {
+	for i := range logins {
+		err := s.SaveClient(&logins[i])
+		if err == nil {
+			continue
+		}
+		for _, saved := range logins[:i+1] {
+			_ = s.RemoveClient(saved.Name) // the first error has the cause
+		}
+		return err
+	}
+	return nil
 }
