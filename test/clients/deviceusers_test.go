@@ -20,6 +20,7 @@ const devicesPage = "devices.md"
 type deviceSite struct {
 	*site
 	host, port string // for MQTT
+	console    string // its address
 	// advice is the output of init.
 	advice string
 }
@@ -30,6 +31,7 @@ func newDeviceSite(t *testing.T, prepare func(*deviceSite)) *deviceSite {
 	m := &servers.Member{Name: "n1"}
 	must(t, m.ChooseLoopback())
 	s.host, s.port, _ = net.SplitHostPort(address(m, mqttPort))
+	s.console = address(m, consolePort)
 
 	command, _, _ := strings.Cut(recipe(t, devicesPage, "holdfast init"), "n1=")
 	s.advice = s.run(t, command+"--secure n1="+m.Address(servers.MeshPort))
