@@ -30,6 +30,8 @@ func TestAStreamExpectsMessagesOnlyIfItCanTellASilence(t *testing.T) {
 		{every: strings.Repeat("9", 1000) + "d", refusal: "longer than 100 bytes"},
 		{every: "5m", except: "a.>,b.>", refusal: "spaces between them"},
 		{every: "5m", except: "a/#", refusal: "is no subject"},
+		{every: "5m", except: "a.>.b", refusal: "is no subject"},
+		{every: "5m", except: "a..b", refusal: "is no subject"},
 		{except: "a.>", refusal: "set both"},
 	} {
 		c.config.Name, c.config.Storage, c.config.Metadata = "S", server.FileStorage, map[string]string{ExpectExceptKey: c.except}

@@ -9,6 +9,7 @@ import (
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/node/machine/internal/normalize"
 	"holdfast/node/machine/internal/validate"
+	"holdfast/node/machine/internal/wildcard"
 )
 
 // Limits are the limits in the node's configuration. They apply before a command is proposed and
@@ -45,7 +46,7 @@ func checkFollowDeletes(config *server.StreamConfig) *server.ApiError {
 func checkSubjectList(config *server.StreamConfig, key, example string) *server.ApiError {
 	for subject := range strings.FieldsSeq(config.Metadata[key]) {
 		isMistaken := strings.ContainsAny(subject, "#,") || strings.Contains(subject, "/+") || subject == "true" || subject == "false"
-		if isMistaken || !server.IsValidSubject(subject) {
+		if isMistaken || !wildcard.ValidFilter(subject) {
 			return validate.InvalidStream(`metadata %s: %.100q is no subject; write subjects with spaces between them, as in %q`, key, subject, example)
 		}
 	}

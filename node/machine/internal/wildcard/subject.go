@@ -20,6 +20,12 @@ func ValidForPublish(subject string) bool {
 	return !strings.ContainsAny(subject, " \t\n\f\r")
 }
 
+// ValidFilter is ValidForPublish with wildcards. Only the last token may be AnyTail.
+func ValidFilter(filter string) bool {
+	tokens := strings.Split(filter, ".")
+	return !slices.Contains(tokens, "") && !slices.Contains(tokens[:len(tokens)-1], AnyTail) && !strings.ContainsAny(filter, " \t\n\f\r")
+}
+
 // Collide reports whether one literal subject can match both a and b. It answers as
 // SubjectsCollide of nats-server 2.15.3 does, also for subjects that are not valid.
 func Collide(a, b string) bool { return collide(a, b, isWildcard, isWildcard) }
