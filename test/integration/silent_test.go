@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/test/tier"
 )
 
 // silenceEvents counts the events about silent subjects, by MEMBER:KIND:SUBJECT.
@@ -30,6 +32,7 @@ func (n *node) silenceEvents(t *testing.T) (all map[string]int) {
 }
 
 func TestASilenceOutlastsElectionsAndRestartsWithoutANewEvent(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)
