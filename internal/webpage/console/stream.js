@@ -79,7 +79,7 @@ async function silentTab(route, { config }) {
   const period = config.metadata?.["holdfast.expect_every"] ?? "";
   return [
     search(route, "Subject"),
-    page.count > 0 && h("p", "card note", `${plural(page.count, "subject is", "subjects are")} silent, with no message for more than `, name(period), "."),
+    page.count > 0 && h("p", "note", `${plural(page.count, "subject is", "subjects are")} silent, with no message for more than `, name(period), "."),
     table(page.items, page.count > 0 ? "No silent subject matches." : "No subject is silent.",
       ["Subject", "wide", ({ subject }) => link(["streams", config.name, "messages"], { subject }, name(subject))],
       ["Last message", "number optional", ({ last }) => when(last)],
