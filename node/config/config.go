@@ -268,6 +268,8 @@ func read(path string, overrides Overrides, check func(*Config)) (*Config, error
 	if err := c.source.errors(); err != nil {
 		return nil, err
 	}
+	// A node keeps its configuration. The lines of the users would take more RAM than the users, and only the checks need them.
+	c.source.lines = c.source.lines.without("user[")
 	return c, nil
 }
 

@@ -49,15 +49,14 @@ type decoder struct {
 	// node's own settings, their texts stay exactly as they are written, and their mistakes do not make Peek fail.
 	api      bool
 	problems int
+
+	lastTable reflect.Type // see keysOf
+	lastKeys  []string
 }
 
 // table fills a struct from a TOML table. The caller reads the other keys.
 func (d *decoder) table(path string, tree map[string]any, target reflect.Value, others ...string) {
-	tag := "toml"
-	if d.api {
-		tag = "json"
-	}
-	keys := tomltext.Keys(target.Type(), tag)
+	keys := d.keysOf(target.Type())
 	for _, written := range slices.Sorted(maps.Keys(tree)) {
 		key := foldKey(written)
 		i, full := slices.Index(keys, key), join(path, key)
@@ -74,6 +73,18 @@ func (d *decoder) table(path string, tree map[string]any, target reflect.Value, 
 			d.value(full, tree[written], target.Field(i), target.Type().Field(i).Tag.Get("kind"))
 		}
 	}
+}
+
+// keysOf returns the key of each field of a struct. A file may have thousands of tables of one type.
+func (d *decoder) keysOf(table reflect.Type) []string {
+	if table != d.lastTable {
+		tag := "toml"
+		if d.api {
+			tag = "json"
+		}
+		d.lastTable, d.lastKeys = table, tomltext.Keys(table, tag)
+	}
+	return d.lastKeys
 }
 
 // hint returns the advice for an unknown key.

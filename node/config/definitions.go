@@ -2,11 +2,11 @@ package config
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"math"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -77,7 +77,7 @@ func (r *definitionReader) eachTable(path string, value any, read func(path stri
 	}
 }
 
-func element(list string, index int) string { return fmt.Sprintf("%s[%d]", list, index) }
+func element(list string, index int) string { return list + "[" + strconv.Itoa(index) + "]" }
 
 // stream reads a stream, a bucket or an object store, with its consumers.
 func (r *definitionReader) stream(kind, path string, table map[string]any) {

@@ -113,6 +113,9 @@ func (m *merger) add(found sitepath.File, text string) {
 	includes := takeIncludes(tree, complain)
 	shifts := map[string]int{}
 	m.merge("", m.tree, tree, shifts, complain)
+	if len(s.lines) == 0 {
+		s.lines = make(keyLines, len(lines))
+	}
 	for key, line := range lines {
 		if key = shifted(key, shifts); s.lines[key] == 0 {
 			s.lines[key] = file.linesBefore + line
@@ -246,6 +249,9 @@ func (m *merger) merge(path string, into, table map[string]any, shifts map[strin
 // shifted returns the path that a key of one file has after its lists were appended to the earlier ones.
 func shifted(key string, shifts map[string]int) string {
 	list, rest, _ := strings.Cut(key, "[")
+	if shifts[list] == 0 {
+		return key
+	}
 	digits, rest, _ := strings.Cut(rest, "]")
 	index, err := strconv.Atoi(digits)
 	if err != nil {

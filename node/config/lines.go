@@ -23,6 +23,20 @@ func (k keyLines) of(key string) int {
 	return 0
 }
 
+// without returns a copy that lacks the keys with a prefix.
+func (k keyLines) without(prefix string) keyLines {
+	if k == nil {
+		return nil
+	}
+	kept := keyLines{}
+	for key, line := range k {
+		if !strings.HasPrefix(key, prefix) {
+			kept[key] = line
+		}
+	}
+	return kept
+}
+
 // findLines reads a valid TOML text. It also returns the places where TOML reads something else than the
 // writer is likely to mean. The decoded values do not show these.
 func findLines(text string) (keyLines, []Problem) {
@@ -90,7 +104,7 @@ func (s *lineScanner) key(path string) string {
 			break
 		}
 		if n := s.elements[path]; n > 0 { // the name of a list stands for its last element
-			path = fmt.Sprintf("%s[%d]", path, n-1)
+			path = element(path, n-1)
 		}
 	}
 	return path
@@ -108,7 +122,7 @@ func keyPath(table, written string) string {
 
 // element records the next element of a list, and returns its path.
 func (s *lineScanner) element(list string) string {
-	path := fmt.Sprintf("%s[%d]", list, s.elements[list])
+	path := element(list, s.elements[list])
 	s.elements[list]++
 	s.lines[path] = s.line
 	return path
@@ -127,7 +141,10 @@ func (s *lineScanner) value(path string) {
 	default:
 		quoted := strings.ContainsAny(s.rest[:min(1, len(s.rest))], `"'`)
 		value := strings.TrimSpace(s.word(",]}#\n"))
-		if whole := dottedThousands.FindStringSubmatch(value); whole != nil && !quoted {
+		if quoted {
+			return
+		}
+		if whole := dottedThousands.FindStringSubmatch(value); whole != nil {
 			s.warn("%s = %s is read as %s, because the dot is a decimal point; write %[3]s_000 or %[3]s", lastKey(path), value, whole[1])
 		}
 	}

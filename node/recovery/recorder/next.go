@@ -120,7 +120,7 @@ func isForbidden(dir string) bool { return errors.Is(unix.Access(dir, unix.R_OK)
 func (n *NextStart) Harms(next forecast.Storage) []forecast.Harm {
 	paths := record.Paths{Store: next.Store, Archive: next.ArchiveDir}
 	text := n.whyWait(paths, n.peers())
-	if paths == n.pathsInFile() {
+	if known, _ := n.warning.Load().(string); text != known && paths == n.pathsInFile() { // that parses all files
 		n.warning.Store(text)
 	}
 	applied := n.applied.Load()
