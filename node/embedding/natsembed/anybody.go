@@ -4,7 +4,7 @@ import "holdfast/node/config"
 
 // AdmitsAnybody reports whether a client of a checked configuration needs no login.
 func AdmitsAnybody(cfg *config.Config) (bool, error) {
-	in, err := readConfigured(cfg, false)
+	in, err := readSettings(cfg)
 	if err != nil {
 		return false, err
 	}

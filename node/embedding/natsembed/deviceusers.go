@@ -80,6 +80,9 @@ func (users *DeviceUsers) fileUser(login string) (user string, isOfFiles bool) {
 // plainSubjects sorts its result, so that equal rights have one text at all members.
 func plainSubjects(permitted []string) []string {
 	hasQueue := func(subject string) bool { return strings.ContainsAny(subject, " \t") }
+	if slices.IsSorted(permitted) && !slices.ContainsFunc(permitted, hasQueue) { // as those of a [[user]] are
+		return permitted
+	}
 	return slices.DeleteFunc(slices.Sorted(slices.Values(permitted)), hasQueue)
 }
 

@@ -63,7 +63,7 @@ type Port struct {
 
 // EntrancesOf reads the files of a configuration. It opens no port.
 func EntrancesOf(cfg *config.Config) (Entrances, error) {
-	in, err := readConfigured(cfg, false)
+	in, err := readSettings(cfg)
 	if err != nil {
 		return Entrances{}, err
 	}

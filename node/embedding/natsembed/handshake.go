@@ -77,7 +77,7 @@ type HubFailure struct {
 // TryHubs dials all hubs of a checked configuration at once, and makes the handshake of TLS as the uplink would. It sends no
 // login. It returns nil as soon as one hub accepts, and otherwise the failures by address.
 func TryHubs(ctx context.Context, cfg *config.Config) (failures []HubFailure, err error) {
-	in, err := readConfigured(cfg, false)
+	in, err := readSettings(cfg)
 	if err != nil {
 		return nil, err
 	}

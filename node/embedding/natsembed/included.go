@@ -97,6 +97,16 @@ type complainer func(key, format string, args ...any)
 
 // readConfigured is parseIncluded, and adds the settings for clients and sites that the node's own configuration has.
 func readConfigured(cfg *config.Config, live bool) (*included, error) {
+	return readWithUsers(cfg, live, (*included).addUsers)
+}
+
+// readSettings is readConfigured for a caller that starts no server. It does not derive the rights of the [[user]] tables,
+// which is most of the work for thousands of users.
+func readSettings(cfg *config.Config) (*included, error) {
+	return readWithUsers(cfg, false, (*included).addUsersWithoutRights)
+}
+
+func readWithUsers(cfg *config.Config, live bool, addUsers func(*included, *config.Config, complainer)) (*included, error) {
 	in, _, err := parseFor(cfg, live)
 	if err != nil {
 		return nil, err
@@ -106,7 +116,7 @@ func readConfigured(cfg *config.Config, live bool) (*included, error) {
 	in.addMQTTPort(cfg, complain)
 	in.addHTTP(cfg, complain)
 	in.completeDenials()
-	in.addUsers(cfg, complain)
+	addUsers(in, cfg, complain)
 	mqttport.DenyCopies(in.options)
 	in.addSiteLinks(cfg, complain)
 	in.addMosquitto(cfg, complain)

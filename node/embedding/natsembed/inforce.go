@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -126,14 +127,16 @@ func canonical(value any) string {
 	switch v := value.(type) {
 	case map[string]any:
 		for key, item := range v {
-			parts = append(parts, fmt.Sprintf("%q:%s", key, canonical(item)))
+			parts = append(parts, strconv.Quote(key)+":"+canonical(item))
 		}
 	case []any:
 		for _, item := range v {
 			parts = append(parts, canonical(item))
 		}
+	case string:
+		return strconv.Quote(v)
 	default:
-		return fmt.Sprintf("%q", fmt.Sprint(v))
+		return strconv.Quote(fmt.Sprint(v))
 	}
 	slices.Sort(parts)
 	return "{" + strings.Join(parts, ",") + "}"

@@ -57,7 +57,7 @@ type Options struct {
 // account has its own link, and the link's index is the account's index in Settings.Accounts.
 type Links struct {
 	included *included       // as of the start, with the node's additions
-	written  *included       // as of the start, as the file has it
+	written  *included       // as of the start, as the file has it, but without users
 	ways     *topology       // without accounts
 	oneEntry bool            // hubs or gateways must reach the cluster through one member
 	options  *server.Options // as of the start
@@ -125,9 +125,11 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 // prepare opens a link for each account that is known before the server runs, and completes the options.
 func (ls *Links) prepare(cfg *config.Config) (err error) {
 	in, k := ls.included, ls.keeper
-	if ls.written, err = readConfigured(cfg, false); err != nil {
+	if ls.written, err = readSettings(cfg); err != nil {
 		return err
 	}
+	ls.written.logins, ls.written.shortAckRules = in.logins, in.shortAckRules // they depend on the users' rights
+	ls.written.forgetUsers()
 	ls.ways = newTopology(in, ls.cluster, !ls.router.fixed)
 	ls.oneEntry = ls.ways.routes && (ls.ways.uplinks || ls.ways.gateways && ls.ways.leafPort)
 	if in.hasOperator() {

@@ -140,6 +140,7 @@ func (r *Reload) applyAccounts() error {
 		natsprivate.Accounts(srv).LoadOrStore(account.Name, account)
 	}
 	r.server.disconnectAccounts(dormant)
+	r.server.links.included.restricted = nil // only the start needs them, and they may be thousands
 	return k.follow(r.next)
 }
 
@@ -224,7 +225,9 @@ func (r *Reload) reloadServer() error {
 		setUnreloadable(srv, before)
 		return err
 	}
-	r.server.closeChangedLeafs(leafLoginsOf(before), leafLoginsOf(natsprivate.CurrentOptions(srv)))
+	if r.server.links.ways.leafPort {
+		r.server.closeChangedLeafs(leafLoginsOf(before), leafLoginsOf(natsprivate.CurrentOptions(srv)))
+	}
 	natsprivate.EditOptions(srv, func(opts *server.Options) {
 		opts.LeafNode.Remotes = opts.LeafNode.Remotes[:len(r.leafs.block.Remotes)]
 		r.leafs.setTimeouts(&opts.LeafNode)

@@ -199,7 +199,7 @@ func (in *included) addSiteUsers(cfg *config.Config, complain complainer) {
 // SitePort describes the port on which the hub with a checked configuration accepts sites. It has no chain if the
 // certificate is only on another machine.
 func SitePort(cfg *config.Config) (sitelink.Port, error) {
-	in, err := readConfigured(cfg, false)
+	in, err := readSettings(cfg)
 	if err != nil {
 		return sitelink.Port{}, err
 	}

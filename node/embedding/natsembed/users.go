@@ -1,7 +1,9 @@
 package natsembed
 
 import (
+	"bufio"
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,81 +15,131 @@ import (
 
 	"holdfast/node/config"
 	"holdfast/node/embedding/internal/permit"
+	"holdfast/node/nats/natsprivate"
 	"holdfast/node/serving/definition"
 	"holdfast/node/serving/rights"
 )
 
 // addUsers adds the [[user]] tables to the users of the options.
 func (in *included) addUsers(cfg *config.Config, complain complainer) {
-	if len(cfg.Users) == 0 {
-		return
-	}
-	opts := in.options
-	switch {
-	case in.hasOperator():
-		complain("user[0]", "[[user]] does not work in operator mode, where JWTs define the users; remove the tables, or the operator in %s", cfg.NATS.Include)
-		return
-	case opts.Username != "" || opts.Authorization != "":
-		complain("user[0]", "[[user]] would lock out the single user or the token in the authorization block of %s; "+
-			"make that a [[user]] too, or move it into a list: users = [{user: NAME, password: PASSWORD}]", cfg.NATS.Include)
-		return
-	}
 	accounts := in.accountsOfUsers(cfg, complain)
-	peers := in.peersOfUsers(cfg, accounts)
-	in.userNames, in.keyNames = map[string]string{}, map[string]string{}
-	var logins []*server.User
-	var keys []*server.NkeyUser
-	for i, name := range accounts {
-		u, path := &cfg.Users[i], userKey(i)
-		if name == "" {
-			continue
-		}
-		permissions, err := peers[name].Permissions(u)
-		if err != nil {
-			complain(path, "user %s: %v", u.Name, err)
-			continue
-		}
-		in.restrict(name, u, peers[name].Rights(u, permissions))
-		names := u.Logins()
-		namesake := slices.IndexFunc(opts.Users, func(other *server.User) bool { return slices.Contains(names, other.Username) })
-		sameKey := func(other *server.NkeyUser) bool { return other.Nkey == u.NKey }
-		switch {
-		case namesake >= 0:
-			complain(path+".name", "%s has a user %s too; remove or rename one", cfg.NATS.Include, opts.Users[namesake].Username)
-		case slices.ContainsFunc(opts.Nkeys, sameKey):
-			complain(path+".nkey", "%s has a user with the nkey of user %s too; remove one", cfg.NATS.Include, u.Name)
-		case u.NKey != "":
-			keys = append(keys, &server.NkeyUser{Nkey: u.NKey, Permissions: permissions, Account: in.declared(name)})
-			in.keyNames[u.NKey] = u.Name
-		default:
-			for _, login := range names {
-				hash := cmp.Or(u.PreviousPasswordHash, u.PasswordHash)
-				logins = append(logins, &server.User{Username: login, Password: hash, Permissions: permissions, Account: in.declared(name)})
-				in.userNames[login] = u.Name
-			}
-			logins[len(logins)-1].Password = u.PasswordHash
-		}
-		derived, _ := json.Marshal([]any{u, permissions}) // the permissions also depend on the definitions
-		in.files = in.files.with(name, string(derived))
+	if len(accounts) == 0 {
+		return
 	}
+	peers := in.peersOfUsers(cfg, accounts)
+	hasher := sha256.New()
+	derived := bufio.NewWriter(hasher)
+	in.addLogins(cfg, accounts, complain, func(u *config.User, account string) (*server.Permissions, error) {
+		permissions, err := peers[account].Permissions(u)
+		if err == nil {
+			in.restrict(account, u, peers[account].Rights(u, permissions))
+			writeUser(derived, account, u, permissions)
+		}
+		return permissions, err
+	})
+	_ = derived.Flush() // a hash takes all bytes
+	in.files = in.files.with(string(hasher.Sum(nil)))
 	for _, name := range slices.Sorted(maps.Keys(peers)) {
 		in.files = in.files.with(peers[name].ProtectedNames()...)
 	}
-	opts.Users, opts.Nkeys = append(opts.Users, logins...), append(opts.Nkeys, keys...)
 	in.logins = in.logins.withUsers(cfg.Users)
+}
+
+// writeUser writes the permissions too, because they also depend on the definitions. They may be nil.
+func writeUser(w *bufio.Writer, account string, u *config.User, permissions *server.Permissions) {
+	_ = json.NewEncoder(w).Encode([]any{account, u}) // of strings and numbers
+	if p := permissions; p != nil {
+		for _, subjects := range [][]string{p.Publish.Allow, p.Publish.Deny, p.Subscribe.Allow, p.Subscribe.Deny} {
+			for _, subject := range subjects {
+				_, _ = w.WriteString(subject)
+				_ = w.WriteByte(' ')
+			}
+			_ = w.WriteByte('\n')
+		}
+	}
+}
+
+// addUsersWithoutRights is addUsers for options that no server gets. A restricted user may do nothing in them.
+func (in *included) addUsersWithoutRights(cfg *config.Config, complain complainer) {
+	everything := []string{">"}
+	in.addLogins(cfg, in.accountsOfUsers(cfg, complain), complain, func(u *config.User, _ string) (*server.Permissions, error) {
+		if u.Admin {
+			return nil, nil
+		}
+		return &server.Permissions{Publish: &server.SubjectPermission{Deny: everything}, Subscribe: &server.SubjectPermission{Deny: everything}}, nil
+	})
+}
+
+// forgetUsers frees the RAM of the users, which a reload replaces without comparing them.
+func (in *included) forgetUsers() {
+	in.options.Users, in.options.Nkeys, in.userNames, in.keyNames = nil, nil, nil, nil
+}
+
+// addLogins adds each user that has an account to the options.
+func (in *included) addLogins(cfg *config.Config, accounts []string, complain complainer, derive func(*config.User, string) (*server.Permissions, error)) {
+	opts := in.options
+	isIncluded, isIncludedKey := map[string]bool{}, map[string]bool{}
+	for _, u := range opts.Users {
+		isIncluded[u.Username] = true
+	}
+	for _, u := range opts.Nkeys {
+		isIncludedKey[u.Nkey] = true
+	}
+	in.userNames, in.keyNames = map[string]string{}, map[string]string{}
+	for i, name := range accounts {
+		u := &cfg.Users[i]
+		if name == "" {
+			continue
+		}
+		permissions, err := derive(u, name)
+		names := u.Logins()
+		namesake := slices.IndexFunc(names, func(login string) bool { return isIncluded[login] })
+		switch {
+		case err != nil:
+			complain(userKey(i), "user %s: %v", u.Name, err)
+		case namesake >= 0:
+			complain(userKey(i)+".name", "%s has a user %s too; remove or rename one", cfg.NATS.Include, names[namesake])
+		case isIncludedKey[u.NKey]:
+			complain(userKey(i)+".nkey", "%s has a user with the nkey of user %s too; remove one", cfg.NATS.Include, u.Name)
+		case u.NKey != "":
+			opts.Nkeys = append(opts.Nkeys, &server.NkeyUser{Nkey: u.NKey, Permissions: permissions, Account: in.declared(name)})
+			in.keyNames[u.NKey] = u.Name
+		default:
+			for _, login := range names {
+				password := cmp.Or(u.PreviousPasswordHash, u.PasswordHash)
+				opts.Users = append(opts.Users, &server.User{Username: login, Password: password, Permissions: permissions, Account: in.declared(name)})
+				in.userNames[login] = u.Name
+			}
+			opts.Users[len(opts.Users)-1].Password = u.PasswordHash
+		}
+	}
 }
 
 func userKey(index int) string { return fmt.Sprintf("user[%d]", index) }
 
-// accountsOfUsers returns the account of each user, or "" after a complaint.
+// accountsOfUsers returns the account of each user, or "" after a complaint. It returns nil if there can be no such users.
 func (in *included) accountsOfUsers(cfg *config.Config, complain complainer) []string {
+	switch {
+	case len(cfg.Users) == 0:
+		return nil
+	case in.hasOperator():
+		complain("user[0]", "[[user]] does not work in operator mode, where JWTs define the users; remove the tables, or the operator in %s", cfg.NATS.Include)
+		return nil
+	case in.options.Username != "" || in.options.Authorization != "":
+		complain("user[0]", "[[user]] would lock out the single user or the token in the authorization block of %s; "+
+			"make that a [[user]] too, or move it into a list: users = [{user: NAME, password: PASSWORD}]", cfg.NATS.Include)
+		return nil
+	}
+	found := map[string]string{} // by the name in a user's table
 	accounts := make([]string, len(cfg.Users))
 	for i, u := range cfg.Users {
-		var err error
-		accounts[i], err = in.userAccount(u.Account)
-		if err != nil {
-			complain(userKey(i)+".account", "user %s: %v", u.Name, err)
+		if found[u.Account] == "" {
+			var err error
+			if found[u.Account], err = in.userAccount(u.Account); err != nil {
+				complain(userKey(i)+".account", "user %s: %v", u.Name, err)
+			}
 		}
+		accounts[i] = found[u.Account]
 	}
 	return accounts
 }
@@ -125,7 +177,7 @@ func (in *included) peersOfUsers(cfg *config.Config, accounts []string) map[stri
 	peers := map[string]*permit.Account{}
 	for i, name := range accounts {
 		if peers[name] == nil {
-			peers[name] = &permit.Account{}
+			peers[name] = &permit.Account{IsChecked: in.servesConsumersAlone(cfg, name)}
 		}
 		peers[name].Add(&cfg.Users[i])
 	}
@@ -137,4 +189,23 @@ func (in *included) peersOfUsers(cfg *config.Config, accounts []string) map[stri
 		}
 	})
 	return peers
+}
+
+// servesConsumersAlone reports whether an account's requests for consumers reach only this cluster's front end, which knows
+// their senders. A leaf link passes them only with default_js_domain.
+func (in *included) servesConsumersAlone(cfg *config.Config, account string) bool {
+	served := in.served()
+	at := slices.IndexFunc(served, func(a includedAccount) bool { return a.name == account })
+	_, hasDefaultDomain := in.options.JsAccDefaultDomain[account]
+	hasOtherServers := in.options.Gateway.Name != "" || hasOwnCluster(in.options, cfg)
+	if at < 0 || hasDefaultDomain || hasOtherServers {
+		return false
+	}
+	diverted := slices.Clone(served[at].services)
+	if declared := in.declared(account); declared != nil {
+		for source := range natsprivate.Mappings(declared) {
+			diverted = append(diverted, source)
+		}
+	}
+	return !slices.ContainsFunc(diverted, collidesWith(permit.ConsumerRequests))
 }

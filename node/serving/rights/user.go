@@ -121,7 +121,7 @@ func (u *User) CheckName(c Consumer) error {
 	switch {
 	case u.Consumes(c):
 		return nil
-	case u.isProtected(c) || !u.reads(c.Stream):
+	case u.isProtected(c) || u.isProtected(Consumer{"*", c.Name}) || !u.reads(c.Stream):
 		return u.refuse("use consumer %q of stream %q; add it to the user's consume", c.Name, c.Stream)
 	}
 	return nil

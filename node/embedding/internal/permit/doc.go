@@ -6,4 +6,5 @@
 // thereby covers JetStream's own subjects, is accepted only where denials can close the rest (wildcard.go).
 //
 // Permissions see subjects and no payloads, so they allow more than a table does. Package rights refuses the rest.
+// It also keeps a reader from the consumers of other users, so permissions name those only where it does not see a request.
 package permit

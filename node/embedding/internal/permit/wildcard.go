@@ -28,7 +28,7 @@ var management = []string{
 
 func beginsWithWildcard(subject string) bool {
 	first, _, _ := strings.Cut(subject, ".")
-	return first == "*" || first == ">"
+	return isWildcard(first)
 }
 
 // narrowWildcards takes ownSubjects out of the subjects that begin with a wildcard.
