@@ -117,7 +117,10 @@ func New(opt Options) *Machine {
 		fewConsumers: size / 128,
 		checkpoints:  checkpoint.NewWriter(4 * size * size),
 	}
-	m.shared = msgstore.Shared{Space: &m.space, Calendar: &m.calendar, Packer: msgindex.NewPacker(size), Prefixes: subjecttable.NewPrefixCache(&m.memory)}
+	m.shared = msgstore.Shared{
+		Space: &m.space, Calendar: &m.calendar, Packer: msgindex.NewPacker(size),
+		Prefixes: subjecttable.NewPrefixCache(&m.memory), Searches: &msgstore.Searches{},
+	}
 	m.mqtt = mqtt.NewAccounts((*mqttStreams)(m), m.checkpoints, &m.memory.total)
 	m.mqtt.LossesCleared = m.cleared.Index
 	m.mqtt.Level = m.Level

@@ -122,7 +122,7 @@ func TestLargeStreamsFindSubjectsByTheirHeads(t *testing.T) {
 	}
 	deep := strings.Repeat("x.", subjecttable.MaxPrefixTokens+5)
 	s.messages.Subjects().EachCovered(deep+"*", subjects, func(uint32) {})
-	expect(t, "lengths of heads", prefixIndexes(s), 3)
+	expect(t, "lengths of heads", prefixIndexes(s), 2) // all subjects have the head "s."
 
 	for range subjecttable.PrefixIdleSeconds {
 		w.machine.ForgetHeads()

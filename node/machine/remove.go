@@ -192,7 +192,7 @@ func (s *Stream) purgeMatching(filter string, before, keep, limit uint64, cause 
 		removed = s.messages.Purge(filter, all, before, keep, limit, func(seq uint64) { s.remove(seq, cause) })
 		s.purging = false
 	}
-	s.messages.ForgetSearch()
+	s.messages.ForgetSearches()
 	s.movePurgedConsumers(filter)
 	return removed
 }

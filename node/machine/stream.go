@@ -117,7 +117,7 @@ func (s *Stream) LogTime(seq uint64) int64 { return s.messages.LogTime(seq) }
 // Last finds the last message of a subject, or of any subject that matches
 // when it has wildcards.
 func (s *Stream) Last(subject string) (Stored, bool) {
-	if seq, _ := s.messages.LastMatching(subject, math.MaxInt); seq > 0 {
+	if seq := s.messages.Last(subject); seq > 0 {
 		return s.Message(seq)
 	}
 	return Stored{}, false
@@ -174,7 +174,13 @@ func (s *Stream) Seek(from uint64, wanted func(subject string) bool, most int) (
 // SubjectPage returns at most most of the results of Subjects, from an offset on, and their total
 // number. They are not sorted, but their order is stable while no subject comes or goes.
 func (s *Stream) SubjectPage(filter string, offset, most int) (page []SubjectCount, total int) {
-	return s.messages.SubjectPage(filter, offset, most)
+	total = s.EachSubject(filter, offset, most, func(c SubjectCount) { page = append(page, c) })
+	return page, total
+}
+
+// EachSubject is SubjectPage with a function that visits each subject of the page.
+func (s *Stream) EachSubject(filter string, offset, most int, visit func(SubjectCount)) (total int) {
+	return s.messages.EachSubject(filter, offset, most, visit)
 }
 
 // SequenceAt returns the sequence of the first message at or after a date. If there is none, it
@@ -184,13 +190,7 @@ func (s *Stream) SequenceAt(date int64) uint64 { return s.messages.SequenceAt(da
 // Pending counts the messages at or after a sequence whose subject matches one of the
 // filters; no filters, or an empty one, match all.
 func (s *Stream) Pending(from uint64, filters ...string) uint64 {
-	if from > s.messages.LastSeq() {
-		return 0
-	}
-	if len(filters) == 0 || slices.ContainsFunc(filters, s.messages.Subjects().CoversAll) {
-		return s.messages.CountFrom(from, nil)
-	}
-	return s.messages.CountFrom(from, s.messages.Subjects().Matching(filters))
+	return s.messages.Pending(from, filters)
 }
 
 // MostConcerned returns an upper bound for the number of consumers that one message concerns, plus the

@@ -67,6 +67,28 @@ func (s *Set) All() iter.Seq[uint32] {
 	}
 }
 
+// Single returns the set's ID, if it has exactly one.
+func (s *Set) Single() (id uint32, ok bool) {
+	for next := range s.All() {
+		if ok {
+			return 0, false
+		}
+		id, ok = next, true
+	}
+	return id, ok
+}
+
+// Clone returns a copy of a set that is not nil.
+func (s *Set) Clone() *Set {
+	clone := &Set{chunks: make([]*idChunk, len(s.chunks)), start: s.start, allocated: s.allocated}
+	for i, chunk := range s.chunks {
+		if chunk != nil {
+			clone.chunks[i] = new(*chunk)
+		}
+	}
+	return clone
+}
+
 // Add adds id to the set.
 func (s *Set) Add(id uint32) {
 	i := int(id / ChunkSize)

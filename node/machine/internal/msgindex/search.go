@@ -194,19 +194,6 @@ func (x *Index) CountFrom(seq uint64) uint64 {
 	return uint64(n)
 }
 
-// CountIn counts the live messages at or after from whose subject is in ids. The caller guarantees
-// that none of them is above last.
-func (x *Index) CountIn(from, last uint64, ids *idset.Set) uint64 {
-	n := uint64(0)
-	for at := x.search(from); at < len(x.blocks) && x.blocks[at].first <= last; at++ {
-		b := x.blocks[at]
-		for i := b.nextIn(int(max(from, b.first)-b.first), ids); i >= 0; i = b.nextIn(i+1, ids) {
-			n++
-		}
-	}
-	return n
-}
-
 // Each calls f for every live message in order, until f returns false. f must not keep r.
 func (x *Index) Each(f func(seq uint64, r *Record) bool) {
 	var r Record

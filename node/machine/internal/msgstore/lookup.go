@@ -90,23 +90,49 @@ const recentMessages = 16
 // LastMatching returns the last visible sequence of a subject or a filter, or 0, and the number of
 // subjects that it inspected. If that number exceeds most, the sequence is meaningless.
 func (s *Store) LastMatching(subject string, most int) (newest uint64, looked int) {
+	if seq, known := s.lastWithoutSearch(subject); known {
+		return seq, 0
+	}
+	looked = s.subjects.EachCovered(subject, most, func(id uint32) { newest = s.newer(newest, id) })
+	return newest, looked
+}
+
+// Last is LastMatching for a reader, whose work need not be the same at each member.
+func (s *Store) Last(subject string) (newest uint64) {
+	if seq, known := s.lastWithoutSearch(subject); known {
+		return seq
+	}
+	found := s.search(subject)
+	if id, ok := s.index.SubjectOf(found.last); ok && found.ids.Has(id) && s.mayBeLast(found.last, id) {
+		return found.last
+	}
+	for id := range found.ids.All() {
+		newest = s.newer(newest, id)
+	}
+	return newest
+}
+
+func (s *Store) lastWithoutSearch(subject string) (seq uint64, known bool) {
 	if id, ok := s.subjects.Literal(subject); ok {
-		return s.LastVisible(id), 0
+		return s.LastVisible(id), true
 	}
 	if wildcard.IsLiteral(subject) {
-		return 0, 0
+		return 0, true
 	}
 	for seq := s.last; seq > 0 && s.last-seq < recentMessages; seq-- {
 		if r, ok := s.index.Get(seq); ok && wildcard.Covers(subject, s.subjects.Name(r.Subject)) && s.mayBeLast(seq, r.Subject) {
-			return seq, 0
+			return seq, true
 		}
 	}
-	looked = s.subjects.EachCovered(subject, most, func(id uint32) {
-		if s.subjects.Last(id) > newest {
-			newest = max(newest, s.LastVisible(id))
-		}
-	})
-	return newest, looked
+	return 0, false
+}
+
+// newer returns the greater of seq and a subject's last visible sequence. The ID may be free.
+func (s *Store) newer(seq uint64, id uint32) uint64 {
+	if s.subjects.Last(id) > seq {
+		return max(seq, s.LastVisible(id))
+	}
+	return seq
 }
 
 // NextMatching returns the first live sequence at or after from that a filter covers. An empty
@@ -122,11 +148,7 @@ func (s *Store) NextMatching(from uint64, filter string) (uint64, bool) {
 	if wildcard.IsLiteral(filter) {
 		return 0, false
 	}
-	found := s.search(filter)
-	if from > found.last {
-		return 0, false
-	}
-	return s.index.NextIn(max(from, found.first), found.ids)
+	return s.next(s.search(filter), from)
 }
 
 // NextVisible is NextMatching for visible messages.
@@ -146,57 +168,6 @@ func (s *Store) NextVisible(from uint64, filter string) (uint64, bool) {
 	})
 }
 
-// search caches the subjects that a filter with wildcards covers. A client that reads a stream by
-// filter repeats the same search for each message.
-type search struct {
-	filter      string
-	at          uint64     // the last sequence at the time of the search; a new subject always raises that
-	ids         *idset.Set // may include released IDs
-	first, last uint64     // all messages of the subjects lie between these
-}
-
-func (s *Store) search(filter string) *search {
-	if s.found.filter != filter || s.found.at != s.last {
-		ids := s.subjects.Matching([]string{filter})
-		first, last := s.subjects.Bounds(ids)
-		s.found = search{filter: filter, at: s.last, ids: ids, first: first, last: last}
-	}
-	return &s.found
-}
-
-// CountFrom counts the live messages at or after from whose subject is in ids. Nil ids count all.
-func (s *Store) CountFrom(from uint64, ids *idset.Set) uint64 {
-	if from <= s.first {
-		if ids == nil {
-			return s.count
-		}
-		return s.countIn(ids)
-	}
-	if ids == nil {
-		return s.index.CountFrom(from)
-	}
-	n, last := uint64(0), uint64(0)
-	around := &idset.Set{} // subjects that may have messages on both sides
-	for id := range ids.All() {
-		switch {
-		case s.subjects.First(id) >= from:
-			n += uint64(s.subjects.Count(id))
-		case s.subjects.Last(id) >= from:
-			around.Add(id)
-			last = max(last, s.subjects.Last(id))
-		}
-	}
-	return n + s.index.CountIn(from, last, around)
-}
-
-func (s *Store) countIn(ids *idset.Set) uint64 {
-	total := uint64(0)
-	for id := range ids.All() {
-		total += uint64(s.subjects.Count(id))
-	}
-	return total
-}
-
 // LastOf is the last sequence of a subject.
 type LastOf struct {
 	Seq     uint64
@@ -213,7 +184,7 @@ func (s *Store) LastOfEach(filters []string, upTo uint64, most int) ([]LastOf, b
 		}
 	}
 	around, left := &idset.Set{}, 0 // subjects that may have messages on both sides of upTo
-	for id := range s.subjects.Matching(filters).All() {
+	for id := range s.Matching(filters).All() {
 		switch {
 		case s.subjects.Last(id) <= upTo:
 			take(s.LastOfSubject(id), id)
@@ -262,16 +233,13 @@ type SubjectCount struct {
 	Messages uint64
 }
 
-// SubjectPage returns at most most of the subjects that a filter covers, from an offset on, and their
+// EachSubject visits at most most of the subjects that a filter covers, from an offset on, and returns their
 // total number. An empty filter covers all. The subjects are in the order of their IDs.
-func (s *Store) SubjectPage(filter string, offset, most int) (page []SubjectCount, total int) {
-	if filter == "" {
-		filter = wildcard.AnyTail
-	}
-	for id := range s.subjects.Matching([]string{filter}).All() {
-		if total++; total > offset && len(page) < most {
-			page = append(page, SubjectCount{Subject: s.subjects.Name(id), Messages: uint64(s.subjects.Count(id))})
+func (s *Store) EachSubject(filter string, offset, most int, visit func(SubjectCount)) (total int) {
+	for id := range s.Matching([]string{cmp.Or(filter, wildcard.AnyTail)}).All() {
+		if total++; total > offset && total-offset <= most {
+			visit(SubjectCount{Subject: s.subjects.Name(id), Messages: uint64(s.subjects.Count(id))})
 		}
 	}
-	return page, total
+	return total
 }

@@ -20,6 +20,7 @@ type Shared struct {
 	Space    *logspace.Table
 	Packer   *msgindex.Packer
 	Prefixes *subjecttable.PrefixCache
+	Searches *Searches
 	Calendar *calendar.Calendar
 }
 
@@ -49,7 +50,9 @@ type Store struct {
 
 	outdated map[string]bool // by subject; see outdated.go
 
-	found search // the last search with wildcards
+	// See search.go. No other store has had the serial, and the IDs have not been renumbered since it was set.
+	searches *Searches
+	serial   uint64
 }
 
 // New returns an empty store. The caller must call Configure before it uses the store.
@@ -57,6 +60,7 @@ func New(stream command.Incarnation, shared Shared, saved checkpoint.Object) Sto
 	return Store{
 		stream: stream, space: shared.Space, calendar: shared.Calendar, saved: saved,
 		index: msgindex.New(shared.Packer, saved), subjects: subjecttable.New(shared.Prefixes, saved),
+		searches: shared.Searches, serial: shared.Searches.nextSerial(),
 	}
 }
 
@@ -106,7 +110,7 @@ func (s *Store) StartAt(first uint64) {
 func (s *Store) AddSubject(subject string) (id uint32, renumbered bool) {
 	if renumbered = s.subjects.Len() == 0 && s.subjects.IDs() > subjecttable.NamesPerPage; renumbered {
 		s.subjects.Reset()
-		s.found = search{}
+		s.ForgetSearches()
 	}
 	return s.subjects.Add(subject), renumbered
 }
@@ -215,7 +219,7 @@ func (s *Store) Purge(filter string, all bool, before, keep, limit uint64, remov
 		total = uint64(s.subjects.Count(id))
 	default:
 		ids = s.subjects.Matching([]string{filter})
-		total = s.countIn(ids)
+		total = s.CountFrom(0, ids)
 		seq, _ = s.subjects.Bounds(ids)
 	}
 	if keep >= total {
@@ -250,9 +254,6 @@ func (s *Store) Purge(filter string, all bool, before, keep, limit uint64, remov
 	return removed
 }
 
-// ForgetSearch drops the cached search, so that the next one has tight bounds after a purge.
-func (s *Store) ForgetSearch() { s.found = search{} }
-
 // Clear removes all messages at once, and raises the next sequence to at least next. It defers most
 // of the accounting of log space: see logspace.Table.RemoveLater.
 func (s *Store) Clear(next uint64) {
@@ -261,6 +262,7 @@ func (s *Store) Clear(next uint64) {
 		s.Capture(math.MaxInt)
 	}
 	space, names := s.space, s.subjects.Reset()
+	s.ForgetSearches()
 	s.index.Clear(func(b msgindex.Block) {
 		if b.Sealed() {
 			space.RemoveLater(func() { releaseSpace(space, b, names) })

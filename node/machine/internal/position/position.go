@@ -76,7 +76,7 @@ func (p *Position) Filters() []string { return p.filters }
 // Match finds the subjects that the filters cover.
 func (p *Position) Match() {
 	if len(p.filters) > 0 {
-		p.matches = p.messages.Subjects().Matching(p.filters)
+		p.matches = p.messages.Matching(p.filters)
 	}
 }
 

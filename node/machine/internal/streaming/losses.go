@@ -79,7 +79,7 @@ func (r *Registry) LoseAll(at consumerloss.Moment, stream command.Incarnation, c
 	for _, c := range r.byStream[stream] {
 		var ids *idset.Set
 		if !c.OwnsStream() {
-			ids = c.messages.Subjects().Matching([]string{c.Filter})
+			ids = c.messages.Matching([]string{c.Filter})
 		}
 		for _, g := range c.Groups {
 			var open consumerloss.Messages

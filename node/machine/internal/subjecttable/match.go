@@ -8,38 +8,48 @@ import (
 	"holdfast/node/machine/internal/wildcard"
 )
 
+// Matches is the result of a search.
+type Matches struct {
+	IDs *idset.Set
+	// Looked is the number of subjects that were inspected. It may differ between members.
+	Looked int
+}
+
 // Matching returns the IDs of the subjects with messages that one of the filters covers.
-func (t *Table) Matching(filters []string) *idset.Set {
-	set := &idset.Set{}
+func (t *Table) Matching(filters []string) *idset.Set { return t.Search(filters).IDs }
+
+// Search is Matching with its cost.
+func (t *Table) Search(filters []string) Matches {
+	found := Matches{IDs: &idset.Set{}}
 	var scanned []string
-	looked := 0 // subjects inspected through prefix indexes, plus the cost of building those
+	indexes := len(t.prefixes)
 	for _, filter := range filters {
 		prefix := wildcard.LiteralPrefix(filter)
+		building := (len(t.prefixes) - indexes) * 2 * len(t.list) // the cost of the new prefix indexes
 		switch {
 		case prefix == filter:
 			if id, ok := t.ids[filter]; ok {
-				set.Add(id)
+				found.IDs.Add(id)
 			}
 		case t.CoversAll(filter):
-			return t.AllIDs()
-		case looked <= len(t.list) && t.usesPrefixIndex(prefix):
-			tables := len(t.prefixes)
-			looked += t.EachCovered(filter, math.MaxInt, set.Add)
-			looked += (len(t.prefixes) - tables) * 2 * len(t.list)
+			return Matches{IDs: t.AllIDs()}
+		case found.Looked+building <= len(t.list) && t.usesPrefixIndex(prefix):
+			found.Looked += t.EachCovered(filter, math.MaxInt, found.IDs.Add)
 		default:
 			scanned = append(scanned, filter)
 		}
 	}
 	if len(scanned) == 0 {
-		return set
+		return found
 	}
 	covered, _ := wildcard.Covering(scanned)
 	for id := range t.list {
 		if sub := &t.list[id]; sub.count > 0 && covered(sub.name) {
-			set.Add(uint32(id))
+			found.IDs.Add(uint32(id))
 		}
 	}
-	return set
+	found.Looked += len(t.list)
+	return found
 }
 
 // EachCovered calls visit for the subjects that a filter with wildcards covers. It returns the number
@@ -51,11 +61,12 @@ func (t *Table) EachCovered(filter string, most int, visit func(id uint32)) (loo
 		prefix = prefixOf(prefix, MaxPrefixTokens)
 	}
 	all := filter[len(prefix):] == wildcard.AnyTail
+	covers := wildcard.Matcher(filter)
 	look := func(id uint32) bool {
 		if looked++; looked > most {
 			return false
 		}
-		if sub := &t.list[id]; sub.count > 0 && (all || wildcard.Covers(filter, sub.name)) {
+		if sub := &t.list[id]; sub.count > 0 && (all || covers(sub.name)) {
 			visit(id)
 		}
 		return true

@@ -80,6 +80,9 @@ func (t *Table) usesPrefixIndex(prefix string) bool {
 	if prefix == "" || len(t.list) <= ScannedSubjects {
 		return false
 	}
+	if strings.HasPrefix(t.common, prefix) && t.live > len(t.free) { // the index would yield most of the table
+		return false
+	}
 	return len(t.prefixes) == 0 || slices.ContainsFunc(t.prefixes, func(h *prefixIndex) bool { return h.tokens == tokens }) ||
 		t.cache.fits(int64(len(t.list))*(ram.PrefixBytes+8))
 }

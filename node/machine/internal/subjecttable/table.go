@@ -95,8 +95,12 @@ func (t *Table) Bounds(ids *idset.Set) (first, last uint64) {
 }
 
 // AllIDs returns the IDs of all subjects with messages.
-func (t *Table) AllIDs() *idset.Set {
-	set := idset.Below(len(t.list))
+func (t *Table) AllIDs() *idset.Set { return t.withoutFree(idset.Below(len(t.list))) }
+
+// InUse returns a copy of a set without the free IDs.
+func (t *Table) InUse(ids *idset.Set) *idset.Set { return t.withoutFree(ids.Clone()) }
+
+func (t *Table) withoutFree(set *idset.Set) *idset.Set {
 	for _, id := range t.free {
 		set.Remove(id)
 	}

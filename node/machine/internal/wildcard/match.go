@@ -37,6 +37,20 @@ func Covers(pattern, subject string) bool {
 	}
 }
 
+// Matcher returns a function that equals Covers for the pattern but is faster for many subjects. It first
+// compares the literal tokens at both ends.
+func Matcher(pattern string) func(subject string) bool {
+	prefix := LiteralPrefix(pattern)
+	if prefix == pattern {
+		return func(subject string) bool { return subject == pattern }
+	}
+	rest := pattern[len(prefix):]
+	suffix := rest[strings.LastIndexAny(rest, AnyToken+AnyTail)+1:]
+	return func(subject string) bool {
+		return strings.HasSuffix(subject, suffix) && strings.HasPrefix(subject, prefix) && Covers(rest, subject[len(prefix):])
+	}
+}
+
 // CoversAny reports whether one of the patterns covers subject. An empty list covers everything.
 func CoversAny(patterns []string, subject string) bool {
 	for _, p := range patterns {
@@ -57,6 +71,9 @@ const (
 // Covering returns a function that equals CoversAny for the patterns but is faster for many
 // subjects. It also returns the maximum number of comparisons for one subject.
 func Covering(patterns []string) (covers func(subject string) bool, looks int) {
+	if len(patterns) == 1 {
+		return Matcher(patterns[0]), 1
+	}
 	if len(patterns) <= fewPatterns {
 		return func(subject string) bool { return CoversAny(patterns, subject) }, len(patterns)
 	}

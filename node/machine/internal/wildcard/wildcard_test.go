@@ -34,6 +34,22 @@ func TestAnIndexOfPatternsCoversWhatTheyCover(t *testing.T) {
 	}
 }
 
+func TestAMatcherCoversWhatItsPatternCovers(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	subject := func() string {
+		tokens := make([]string, 1+random.IntN(3))
+		for i := range tokens {
+			tokens[i] = []string{"a", "aa", "*", ">", "a*", "*a", ">a", ""}[random.IntN(8)]
+		}
+		return strings.Join(tokens, ".")
+	}
+	for range 300_000 {
+		if pattern, name := subject(), subject(); Matcher(pattern)(name) != Covers(pattern, name) {
+			t.Fatalf("%q covers %q: %v", pattern, name, Covers(pattern, name))
+		}
+	}
+}
+
 // Subjects are related as a look at each pair of them says. The empty one is a source's
 // transform of every subject.
 func TestRelatedSubjects(t *testing.T) {
