@@ -21,7 +21,7 @@ const (
 	maxResponseBytes, smallResponseBytes = buffers.HTTPResponses, 64 << 10
 	// maxReads bounds the reads that are building their response. Each holds a page or a value.
 	maxReads = 32
-	// maxListings bounds the lists of subjects in flight. Each holds 100,000 subjects.
+	// maxListings bounds the lists of subjects in flight. Each holds up to 100,000 subjects.
 	maxListings = 2
 )
 

@@ -46,7 +46,10 @@ func listKeys(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	keyOf := func(subject string) string { return strings.SplitN(subject, ".", 3)[2] }
+	keyOf := func(subject string) string {
+		_, key, _ := strings.Cut(subject[len("$KV."):], ".")
+		return key
+	}
 	subjects, err := subjectsOf(r, name, "$KV.*.>", keyOf) // a mirror has the subjects of its origin
 	if err != nil {
 		return nil, err

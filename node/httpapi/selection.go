@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/internal/host/timetext"
 	"holdfast/internal/mqtt/natsmap"
 )
@@ -85,8 +83,7 @@ func checkStoredFilter(r *request, stream, filter string) error {
 	if invalid != nil {
 		return misspelled
 	}
-	var info struct{ Total int }
-	err := r.ask(streamInfoSubject(stream), server.JSApiStreamInfoRequest{SubjectsFilter: filter}, &info)
+	info, err := infoWithSubjects(r, stream, filter, 0)
 	if err != nil || info.Total > 0 {
 		return err
 	}
