@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,9 @@ const (
 	maxLineBytes  = 90 << 20 // the largest message has 64 MiB, and base64 adds a third
 	maxLineValues = 500_000
 )
+
+// readBytes is how much of an export is read at once.
+const readBytes = 16 << 10
 
 // Lines reads an export in its own order. It skips a message that it has passed on before.
 func Lines(from io.Reader) Export {
@@ -69,7 +73,7 @@ func (r runs) add(sequence uint64, at int64) (_ runs, had bool) {
 // eachLine calls fn with every JSON object of an export, and with its offset and size in bytes.
 // An object may span several lines. An error names the line on which the object begins.
 func eachLine(from io.Reader, fn func(line *Line, offset, size int64) error) error {
-	objects := objectReader{from: bufio.NewReader(from), line: 1}
+	objects := objectReader{from: bufio.NewReaderSize(from, readBytes), line: 1}
 	for {
 		if err := objects.skipSpace(); err == io.EOF {
 			return nil
@@ -91,18 +95,27 @@ func eachLine(from io.Reader, fn func(line *Line, offset, size int64) error) err
 	}
 }
 
+var knownMembers = jsonv2.RejectUnknownMembers(true)
+
+type writtenLine struct {
+	Line
+	Time *writtenTime `json:"time"`
+}
+
+// decodeLine keeps no reference to the text.
 func decodeLine(text []byte) (*Line, error) {
 	if text[0] != '{' {
 		return nil, fmt.Errorf("it begins with %q, but an export has one JSON object per line", text)
 	}
-	var written struct {
-		Line
-		Time *writtenTime `json:"time"`
-	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&written); err != nil {
-		return nil, err
+	// Strict decoding is faster, and takes the messages as Holdfast writes them. The lenient way decides on all else.
+	var written writtenLine
+	if jsonv2.Unmarshal(text, &written, knownMembers) != nil || written.Config != nil {
+		written = writtenLine{}
+		decoder := json.NewDecoder(bytes.NewReader(text))
+		decoder.DisallowUnknownFields()
+		if err := decoder.Decode(&written); err != nil {
+			return nil, err
+		}
 	}
 	line := &written.Line
 	line.Time = (*time.Time)(written.Time)
@@ -119,6 +132,9 @@ func decodeLine(text []byte) (*Line, error) {
 type writtenTime time.Time
 
 func (t *writtenTime) UnmarshalText(text []byte) error {
+	if (*time.Time)(t).UnmarshalText(text) == nil { // the usual form, which is far cheaper to read
+		return nil
+	}
 	parsed, err := timetext.Parse(string(text))
 	if err != nil {
 		return fmt.Errorf("the time %q is not like 2006-01-02T15:04:05Z", text)
@@ -159,6 +175,9 @@ func (r *objectReader) object() ([]byte, error) {
 	r.text = r.text[:0]
 	depth, commas, inString, escaped := 0, 0, false, false
 	for {
+		if inString && !escaped {
+			r.takePlainText()
+		}
 		if len(r.text) == maxLineBytes {
 			return nil, fmt.Errorf("%w: it is longer than %d MiB; check that the file comes from holdfast inspect --export", errNoLine, maxLineBytes>>20)
 		}
@@ -193,4 +212,14 @@ func (r *objectReader) object() ([]byte, error) {
 			return r.text, nil
 		}
 	}
+}
+
+// takePlainText takes the buffered bytes up to the next one that has a meaning within a string.
+func (r *objectReader) takePlainText() {
+	plain, _ := r.from.Peek(min(r.from.Buffered(), maxLineBytes-len(r.text))) // buffered bytes cannot fail
+	if end := slices.IndexFunc(plain, func(c byte) bool { return c == '"' || c == '\\' || c == '\n' }); end >= 0 {
+		plain = plain[:end]
+	}
+	r.text, r.offset = append(r.text, plain...), r.offset+int64(len(plain))
+	_, _ = r.from.Discard(len(plain))
 }

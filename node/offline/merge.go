@@ -48,9 +48,10 @@ func Merge(files []*os.File) Export {
 				}
 			}
 		}
+		readers := make([]lineReader, len(files))
 		for _, s := range streams {
 			for _, at := range s.messages {
-				line, err := at.read(files)
+				line, err := readers[at.file].read(files[at.file], at)
 				if err == nil {
 					err = fn(line)
 				}
@@ -196,16 +197,27 @@ func (p place) again(before place) bool {
 	return p.sequence == before.sequence
 }
 
-// read returns the message's line.
-func (p place) read(files []*os.File) (*Line, error) {
-	var line *Line
-	text := make([]byte, p.size)
-	_, err := files[p.file].ReadAt(text, p.from)
-	if err == nil {
-		line, err = decodeLine(text)
+// lineReader reads the lines of one file by their places. It reads ahead, because they mostly follow each other.
+type lineReader struct {
+	text []byte
+	from int64 // of the text in the file
+}
+
+func (r *lineReader) read(file *os.File, at place) (*Line, error) {
+	size := int(at.size)
+	if at.from < r.from || at.from+int64(size) > r.from+int64(len(r.text)) {
+		text := r.text[:cap(r.text)]
+		if len(text) != max(size, readBytes) { // the memory of a long line is not kept
+			text = make([]byte, max(size, readBytes))
+		}
+		n, err := file.ReadAt(text, at.from)
+		if r.text, r.from = text[:n], at.from; n < size {
+			return nil, fmt.Errorf("%s: %w", file.Name(), err)
+		}
 	}
+	line, err := decodeLine(r.text[at.from-r.from:][:size])
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", files[p.file].Name(), err)
+		return nil, fmt.Errorf("%s: %w", file.Name(), err)
 	}
 	return line, nil
 }

@@ -1,9 +1,13 @@
 package offline
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -94,5 +98,65 @@ func TestMergedMessagesKeepTheirOrderWhenTheClocksWereSetBack(t *testing.T) {
 		if err := Merge(files)(func(line *Line) error { got += line.Subject; return nil }); err != nil || got != "abc" {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
+	}
+}
+
+// The lines come in any order and length, and have the characters that end a string or an object.
+func TestMergeReturnsTheLinesThatWereWritten(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 142))
+	written := make([]Line, 500)
+	for i := range written {
+		subject := make([]rune, 1+random.IntN(8))
+		for k := range subject {
+			subject[k] = []rune("a.\"\\{},ä")[random.IntN(8)]
+		}
+		data := bytes.Repeat([]byte{byte(i)}, 1+random.IntN(1<<random.IntN(16)))
+		written[i] = Line{Stream: "S", Sequence: uint64(i + 1), Time: new(time.Unix(1e9, int64(i)).UTC()), Subject: string(subject), Data: data}
+	}
+	var texts [2]bytes.Buffer
+	for _, i := range random.Perm(len(written)) {
+		if err := json.NewEncoder(&texts[random.IntN(2)]).Encode(written[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var got []Line
+	err := Merge([]*os.File{fileWith(t, texts[0].Bytes()), fileWith(t, texts[1].Bytes())})(func(line *Line) error {
+		got = append(got, *line)
+		return nil
+	})
+	if err != nil || !reflect.DeepEqual(got, written) {
+		t.Errorf("the %d lines differ from the %d that were written: %v", len(got), len(written), err)
+	}
+}
+
+func fileWith(t testing.TB, text []byte) *os.File {
+	file, err := os.Create(filepath.Join(t.TempDir(), "export"))
+	if err == nil {
+		t.Cleanup(func() { _ = file.Close() })
+		_, err = file.Write(text)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+func BenchmarkMerge(b *testing.B) {
+	for _, messages := range []int{25_000, 250_000} {
+		b.Run(fmt.Sprint("messages=", messages), func(b *testing.B) {
+			var text bytes.Buffer
+			for i := range messages {
+				line := Line{Stream: "S", Sequence: uint64(i + 1), Time: new(time.Unix(1e9, int64(i)).UTC()), Subject: fmt.Sprint("s.", i%1000), Data: make([]byte, 128)}
+				if err := json.NewEncoder(&text).Encode(line); err != nil {
+					b.Fatal(err)
+				}
+			}
+			export := Merge([]*os.File{fileWith(b, text.Bytes())})
+			for b.Loop() {
+				if err := export(func(*Line) error { return nil }); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
 	}
 }
