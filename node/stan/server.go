@@ -18,7 +18,7 @@ type Bus interface {
 	Publish(subject, reply, header, payload []byte)
 	// Interest reports whether anybody in the cluster subscribes to subject.
 	Interest(subject string) bool
-	// Pending returns the number of bytes that the server has not taken yet.
+	// Pending returns the number of bytes that the server has not taken yet, and adds some for each message.
 	Pending() int
 }
 

@@ -7,8 +7,9 @@ const pieceBytes = 32 << 10
 
 // piece is a part of a backlog.
 type piece struct {
-	length int
-	array  *[pieceBytes]byte
+	length   int
+	array    *[pieceBytes]byte
+	messages int // of the flushes that end here
 }
 
 // freeArrays holds the arrays of pieces that were written. The garbage collector empties it after a burst.

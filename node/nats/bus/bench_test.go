@@ -133,6 +133,29 @@ func benchmarkOut(b *testing.B, line string, publish func(l *Link, header, paylo
 	reportMessages(b, before)
 }
 
+// BenchmarkWaitBehindAFullQueue is the time for which a response waits behind deliveries that have reached their bound.
+func BenchmarkWaitBehindAFullQueue(b *testing.B) {
+	for _, size := range []int{100, 1000} {
+		b.Run(fmt.Sprint("bytes=", size), func(b *testing.B) {
+			n, payload := single(b), make([]byte, size)
+			conn := rawClient(b, n, "SUB out 1\r\n")
+			n.interested("out")
+			go func() { _, _ = io.Copy(io.Discard, conn) }()
+			for b.Loop() {
+				b.StopTimer()
+				for n.link.Pending() < 16<<20 {
+					n.link.Publish([]byte("out"), nil, nil, payload)
+				}
+				n.link.Flush()
+				b.StartTimer()
+				for n.link.Pending() > 0 {
+					time.Sleep(100 * time.Microsecond)
+				}
+			}
+		})
+	}
+}
+
 // BenchmarkOut is answers: one subject, 128 bytes.
 func BenchmarkOut(b *testing.B) {
 	benchmarkOut(b, "MSG out 1 128\r\n", func(l *Link, header, payload []byte) { l.Publish([]byte("out"), nil, header, payload) }, nil)

@@ -452,6 +452,22 @@ func TestALostConnectionIsAttachedAgain(t *testing.T) {
 	}
 }
 
+func TestSmallMessagesWeighMoreThanTheirBytesUntilTheyAreWritten(t *testing.T) {
+	n := single(t)
+	const messages = 100
+	for range messages {
+		n.link.Publish([]byte("out"), nil, nil, nil)
+	}
+	if pending := n.link.Pending(); pending < messages*messageWeight {
+		t.Fatalf("%d messages weigh %d", messages, pending)
+	}
+	for range 200_000 { // more than the pipe takes at once
+		n.link.Publish([]byte("out"), nil, nil, nil)
+	}
+	n.link.Flush()
+	wait.Until(t, patience, "nothing is pending", func() bool { return n.link.Pending() == 0 })
+}
+
 func TestOutputForALostConnectionIsThrownAway(t *testing.T) {
 	n := single(t)
 	sub, err := n.client().SubscribeSync("out")

@@ -18,6 +18,9 @@ const (
 	// lineReserve is what the server itself may add to a control line when it
 	// passes a message on to another server: account, origin cluster, sizes.
 	lineReserve = 1024
+	// messageWeight is what Pending adds for each message, in bytes. The server's time goes by messages, and
+	// each response waits behind all that are queued.
+	messageWeight = 256
 )
 
 // outbox is the way to the server: the owner appends to front without a lock,
@@ -44,6 +47,7 @@ type outbox struct {
 
 	dropped atomic.Uint64 // messages that were not written: not attached, too large, invalid or beyond MaxPending
 	queued  atomic.Int64  // bytes in pending and in the writer's hands
+	waiting atomic.Int64  // the published messages among those bytes
 
 	mu      sync.Mutex
 	wake    sync.Cond // pending or busy is not empty, or the generation has changed
@@ -182,13 +186,18 @@ func (o *outbox) send() {
 		}
 	}
 	o.queued.Add(int64(len(o.front) - written))
+	o.waiting.Add(int64(o.frontMessages))
 	o.pending.add(o.front[written:])
+	o.pending[len(o.pending)-1].messages += int(o.frontMessages)
 	o.wake.Signal()
 }
 
-// Pending is how many bytes are queued and not yet written to the server. The
-// owner should stop delivering long before MaxPending. Owner's goroutine only.
-func (l *Link) Pending() int { return len(l.out.front) + int(l.out.queued.Load()) }
+// Pending is how many bytes are queued and not yet written to the server, with messageWeight more for each
+// message. The owner should stop delivering long before MaxPending. Owner's goroutine only.
+func (l *Link) Pending() int {
+	o := &l.out
+	return len(o.front) + int(o.queued.Load()) + messageWeight*(int(o.frontMessages)+int(o.waiting.Load()))
+}
 
 // refusal says why the server would cut the connection for a message, why it must
 // not be sent, or why there is no room for it; "" when it may be written.
@@ -262,6 +271,7 @@ func (o *outbox) begin(generation uint64, direct *pipe, first []byte) {
 	o.pending = nil
 	o.pending.add(first)
 	o.queued.Store(int64(len(first)))
+	o.waiting.Store(0)
 	o.wake.Broadcast()
 }
 
@@ -276,7 +286,7 @@ func (o *outbox) write(conn net.Conn, generation uint64) {
 				_ = conn.Close() // the reader notices and reports it
 				return
 			}
-			o.wrote(generation, p.length)
+			o.wrote(generation, p)
 			p.release()
 		}
 	}
@@ -301,12 +311,13 @@ func (o *outbox) take(generation uint64) backlog {
 	return pieces
 }
 
-// wrote counts bytes that the connection of that generation has taken.
-func (o *outbox) wrote(generation uint64, bytes int) {
+// wrote counts a piece that the connection of that generation has taken.
+func (o *outbox) wrote(generation uint64, p piece) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.link.generation.Load() == generation {
-		o.queued.Add(-int64(bytes))
+		o.queued.Add(-int64(p.length))
+		o.waiting.Add(-int64(p.messages))
 	}
 }
 

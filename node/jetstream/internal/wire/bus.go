@@ -25,7 +25,7 @@ type Bus interface {
 	Watch(subject, queue string) bool
 	Unwatch(subject, queue string)
 	Heard(f func(subject, queue string, listens bool))
-	// Pending returns the number of bytes that the server has not taken yet.
+	// Pending returns the number of bytes that the server has not taken yet, and adds some for each message.
 	Pending() int
 
 	// bus.Link describes the remaining methods. They tell where a subscriber is, and what its server does.
