@@ -59,9 +59,12 @@ func listKeys(r *request) (any, error) {
 	})
 }
 
-// isMarker reports whether a message says that its key is deleted or has expired.
+// isMarker reports whether a message says that its key is deleted or has expired, as the jetstream package reads it.
 func isMarker(m *jetstream.RawStreamMsg) bool {
-	return m.Header.Get(operationHeader) != "" || m.Header.Get(jetstream.MarkerReasonHeader) != ""
+	if operation := m.Header.Get(operationHeader); operation != "" {
+		return operation == "DEL" || operation == "PURGE"
+	}
+	return slices.Contains([]string{"MaxAge", "Purge", "Remove"}, m.Header.Get(jetstream.MarkerReasonHeader))
 }
 
 // lastOfEach makes a row from the last message of each subject. It gets them as the clients of buckets do, so it needs
@@ -88,32 +91,65 @@ func lastOfEach[Row any](r *request, stream jetstream.Stream, subjects page[subj
 
 // getKey responds with the value of a key, or with the revision that the query names.
 func getKey(r *request) (any, error) {
-	bucket, err := r.JS.KeyValue(r, r.name("bucket"))
+	bucket, err := openBucket(r) // first, so that a value of a deleted bucket never gets the generation of the next one
 	if err != nil {
 		return nil, err
 	}
-	g, err := generationOf(r) // first, so that a value of a deleted bucket never gets the generation of the next one
-	if err != nil {
-		return nil, err
-	}
+	g := generationAt(r, bucket.CachedInfo().Created)
 	wanted, err := g.queriedRevision(r)
 	if err != nil {
 		return nil, err
 	}
-	entry, err := bucket.GetRevision(r, r.name("key"), wanted) // 0 is the latest
+	m, err := valueOf(r, bucket, wanted)
 	if err != nil {
 		return nil, err
 	}
-	r.response.Header().Set("ETag", g.tag(r, entry.Revision()))
+	r.response.Header().Set("ETag", g.tag(r, m.Sequence))
 	c := conditionOf(r)
-	if c.match != "" && !g.isIn(c.match, entry.Revision()) {
-		return nil, failf(http.StatusPreconditionFailed, "the key has revision %d, and the tag %s", entry.Revision(), g.tag(r, entry.Revision()))
+	if c.match != "" && !g.isIn(c.match, m.Sequence) {
+		return nil, failf(http.StatusPreconditionFailed, "the key has revision %d, and the tag %s", m.Sequence, g.tag(r, m.Sequence))
 	}
-	if g.isIn(c.noneMatch, entry.Revision()) {
+	if g.isIn(c.noneMatch, m.Sequence) {
 		r.response.WriteHeader(http.StatusNotModified)
 		return nil, nil
 	}
-	return nil, r.send(entry.Value(), func() { r.download(uint64(len(entry.Value())), entry.Key()) })
+	return nil, r.send(m.Data, func() { r.download(uint64(len(m.Data)), r.name("key")) })
+}
+
+// openBucket returns the stream of the bucket in the path. A jetstream.KeyValue would hide the info that it has asked for.
+func openBucket(r *request) (jetstream.Stream, error) {
+	if !bucketName.MatchString(r.name("bucket")) {
+		return nil, jetstream.ErrInvalidBucketName
+	}
+	stream, err := r.JS.Stream(r, bucketPrefix+r.name("bucket"))
+	switch {
+	case errors.Is(err, jetstream.ErrStreamNotFound):
+		return nil, jetstream.ErrBucketNotFound
+	case err == nil && stream.CachedInfo().Config.MaxMsgsPerSubject < 1:
+		return nil, jetstream.ErrBadBucket
+	}
+	return stream, err
+}
+
+// valueOf returns a revision of the key in the path, or the latest for 0.
+func valueOf(r *request, bucket jetstream.Stream, revision uint64) (m *jetstream.RawStreamMsg, err error) {
+	if !keyName.MatchString(r.name("key")) {
+		return nil, jetstream.ErrInvalidKey
+	}
+	name := r.name("bucket")
+	if mirror := bucket.CachedInfo().Config.Mirror; mirror != nil && mirror.External != nil && mirror.External.APIPrefix != "" {
+		name = strings.TrimPrefix(mirror.Name, bucketPrefix) // it keeps the subjects of its origin
+	}
+	subject := "$KV." + name + "." + r.name("key")
+	if revision == 0 {
+		m, err = bucket.GetLastMsgForSubject(r, subject)
+	} else {
+		m, err = bucket.GetMsg(r, revision)
+	}
+	if errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && (revision > 0 && m.Subject != subject || isMarker(m)) {
+		return nil, jetstream.ErrKeyNotFound
+	}
+	return m, err
 }
 
 // getHistory lists the stored revisions of a key, newest first.

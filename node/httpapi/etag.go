@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // An entity tag is "REVISION-GENERATION". A bucket that is recreated or restored uses its revisions again, but has
@@ -18,13 +19,13 @@ type generation string
 
 // generationOf asks for the generation of the bucket in the path.
 func generationOf(r *request) (generation, error) {
-	status, bucket := r.api.Status(), r.name("bucket")
+	bucket := r.name("bucket")
 	var g generation
 	err := r.tryIfAllowed(streamInfoSubject(bucketPrefix+bucket), func(r *request) error {
-		info, err := streamInfo(r, bucketPrefix+bucket)
+		var info struct{ Created time.Time }
+		err := r.ask(streamInfoSubject(bucketPrefix+bucket), nil, &info)
 		if err == nil {
-			digest := sha256.Sum256(fmt.Append(nil, info.Created.UnixNano(), " ", status.Lineage))
-			g = generation(fmt.Sprintf("%x", digest[:6]))
+			g = generationAt(r, info.Created)
 		}
 		return err
 	})
@@ -33,6 +34,12 @@ func generationOf(r *request) (generation, error) {
 		return "", nil
 	}
 	return g, err
+}
+
+// generationAt returns the generation of a bucket that was created at that time.
+func generationAt(r *request, created time.Time) generation {
+	digest := sha256.Sum256(fmt.Append(nil, created.UnixNano(), " ", r.api.Status().Lineage))
+	return generation(fmt.Sprintf("%x", digest[:6]))
 }
 
 // tag returns the entity tag of a revision in this generation.

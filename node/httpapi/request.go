@@ -116,13 +116,16 @@ func (r *request) ask(subject string, body, result any) (err error) {
 		return err
 	}
 	var outcome struct{ Error *jetstream.APIError }
-	if err := json.Unmarshal(response, &outcome); err != nil {
-		return fmt.Errorf("read the response on %s: %w", subject, err)
+	if bytes.Contains(response, []byte(`"error"`)) { // so most responses are decoded only once
+		err = json.Unmarshal(response, &outcome)
 	}
 	if outcome.Error != nil {
 		return outcome.Error
 	}
-	return json.Unmarshal(response, result)
+	if err = cmp.Or(err, json.Unmarshal(response, result)); err != nil {
+		return fmt.Errorf("read the response on %s: %w", subject, err)
+	}
+	return nil
 }
 
 // name returns a part of the path.

@@ -1,12 +1,14 @@
 package httpapi_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -60,6 +62,38 @@ func TestAnAccountListsTheSubjectsOfAnImportedAPI(t *testing.T) {
 	js.stream("S", "s.>")
 	js.fill("s.c", "s.a", "s.b")
 	equal(t, "the subjects", r.as("guest").names("/v1/streams/S/subjects?limit=2"), "s.a s.b s.c")
+}
+
+// The jetstream package is the model.
+func TestAGetFindsWhatAClientOfTheBucketFinds(t *testing.T) {
+	t.Parallel()
+	r := start(t, listens, "")
+	js, c := r.connect(""), r.as("")
+	bucket := js.bucket("b")
+	headers := []nats.Header{
+		nil, nil, {"KV-Operation": {"DEL"}}, {"KV-Operation": {"PURGE"}}, {"KV-Operation": {"PUT"}},
+		{jetstream.MarkerReasonHeader: {"MaxAge"}}, {jetstream.MarkerReasonHeader: {"Other"}},
+	}
+	random := rand.New(rand.NewPCG(2, 142))
+	key := func() string { return []string{"a", "a.b", "c=d"}[random.IntN(3)] }
+	for i := range uint64(60) {
+		_, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: "$KV.b." + key(), Header: headers[random.IntN(len(headers))], Data: fmt.Append(nil, i)})
+		must(t, err)
+		for _, revision := range []uint64{0, i + 2 - min(i+1, random.Uint64N(4))} {
+			name := key()
+			line := "GET /v1/kv/b/" + name
+			if revision > 0 {
+				line += fmt.Sprint("?revision=", revision)
+			}
+			entry, err := bucket.GetRevision(t.Context(), name, revision)
+			if errors.Is(err, jetstream.ErrKeyNotFound) {
+				c.expect(404, line, "")
+				continue
+			}
+			must(t, err)
+			equal(t, line, c.expect(200, line, "").body, string(entry.Value()))
+		}
+	}
 }
 
 func BenchmarkKeys(b *testing.B) {
