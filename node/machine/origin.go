@@ -101,7 +101,7 @@ func (s *Stream) takeForMirror(o *command.OriginCommand, message *Message, h *pu
 		h.Rollup = nil
 	}
 	s.messages.SkipTo(s.Course().Offset + o.Seq - 1)
-	s.Course().Stored(o.Seq)
+	s.Course().Stored()
 	r.Timestamp = min(max(s.messages.Timestamp(o.Timestamp), command.MinOriginStamp)-int64(r.Slot), r.Timestamp)
 	result.Seq = s.accept(message, h, p, r)
 	if s.migration.Open {

@@ -199,6 +199,23 @@ func TestARestoredShopGivesItsDevicesOnlyLaterCommandsIfItsHubCannotTell(t *test
 	})
 }
 
+func TestARestoredShopHoldsTheOldCommandsOfEachLaterHistory(t *testing.T) {
+	eachShop(t, func(s *shop) {
+		s.site.backUp()
+		s.command("b", "c")
+		s.want("a b c", "a b c")
+		undo := s.hub.beginDrill()
+		s.site.restoreBackup(2 * second)
+		s.pass(2 * second)
+		s.command("x")
+		s.want("a x", "a b c x")
+		undo()
+		s.command("d")
+		s.want("a x b c d", "a b c x d")
+		s.wantCounts(0, 2)
+	})
+}
+
 // The rule: the valve gets each command of the hub's present history, and no command twice. The buckets end equal to the hub's.
 func TestAShopGetsEachCommandOnceWhateverHistoriesItsHubHas(t *testing.T) {
 	tier.Long(t)

@@ -28,17 +28,17 @@ type Course struct {
 	Hold Hold
 }
 
-// Hold keeps old commands from MQTT clients. It ends with the first stored message that it does not cover.
+// Hold keeps old commands from MQTT clients. It outlasts them, because any later history of the origin may have more.
 type Hold struct {
 	Kind  command.HoldKind
 	Since int64  // the log's time at which it began, or 0 until a leader has seen it
 	Floor uint64 // for HoldByFloor
 }
 
-// Stored follows a message that the mirror has stored. It has that sequence at the origin.
-func (c *Course) Stored(seq uint64) {
+// Stored follows a message that the mirror has stored.
+func (c *Course) Stored() {
 	c.Doubt = command.Doubt{}
-	if h := c.Hold; h.Kind == command.HoldIfStopped || (h.Kind == command.HoldByFloor && seq > h.Floor) {
+	if c.Hold.Kind == command.HoldIfStopped { // the mirror has not stopped
 		c.Hold = Hold{}
 	}
 }
