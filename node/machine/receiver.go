@@ -38,15 +38,21 @@ func (m *Machine) TracksReceivers() bool { return m.Level() >= feature.CopyPosit
 
 // Confirmed returns the sequence of the last message that the receiver has acknowledged by flow control, or 0.
 // Unlike the ack floor, it does not move with a purge or a reset. A receiver that asks for it has lost state.
+// From feature.RestoredMirrors on, it does not fall while such a receiver catches up, unless a source has made the consumer.
 func (c *Consumer) Confirmed() uint64 { return c.receiver.confirmed }
 
 // Branch returns the value of the last Batch.NoteBranch, or the zero value.
 func (c *Consumer) Branch() Branch { return c.receiver.branch }
 
 func (c *Consumer) confirm(seq uint64) {
-	if c.config.AckPolicy == server.AckFlowControl && c.stream.machine.TracksReceivers() {
-		c.receiver.confirmed = seq
+	m := c.stream.machine
+	if c.config.AckPolicy != server.AckFlowControl || !m.TracksReceivers() {
+		return
 	}
+	if m.ShiftsMirrors() && !c.config.Sourcing { // the edit of a source may go back on purpose
+		seq = max(seq, c.receiver.confirmed)
+	}
+	c.receiver.confirmed = seq
 }
 
 // refilterReceiver follows a change of the consumer's filters. If a source has made the consumer, it is another source

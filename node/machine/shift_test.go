@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -49,6 +50,24 @@ func TestAShiftedMirrorStoresBehindItsMessagesAndRefusesStaleProposals(t *testin
 	expect(t, "digest", m.Digest(), w.machine.Digest())
 	s = m.Stream("M")
 	expect(t, "last sequence, position and left histories", fmt.Sprint(s.LastSeq(), s.MirrorPosition(), len(s.Course().Left)), "3 2 1")
+}
+
+func TestWhatACopyHasConfirmedDoesNotFallFromItsLevelOn(t *testing.T) {
+	for level, want := range fromLevelOn[uint64](feature.RestoredMirrors, 1, 3) {
+		w := newWorldAt(t, level)
+		s := w.stream("S")
+		c := w.consumer(s, server.ConsumerConfig{
+			Durable: "c", DeliverSubject: "copy", AckPolicy: server.AckFlowControl, FlowControl: true, Heartbeat: time.Second,
+		})
+		w.publishAll(s, "s.a", "s.a", "s.a")
+		w.deliver(c, 3)
+		w.ack(c, AckDone, 0, 3, 3)
+		w.batch.ResetConsumer(c.incarnation, 1)
+		w.apply()
+		w.deliver(c, 1)
+		w.ack(c, AckDone, 0, 1, 1)
+		expect(t, "confirmed", c.Confirmed(), want)
+	}
 }
 
 // everyShiftFormat is the commands of a mirror that goes on after a restore, and its state.

@@ -216,6 +216,40 @@ func TestARestoredShopHoldsTheOldCommandsOfEachLaterHistory(t *testing.T) {
 	})
 }
 
+func TestAShopThatIsRestoredAgainWhileItCatchesUpRepeatsNothing(t *testing.T) {
+	eachShop(t, func(s *shop) {
+		s.site.backUp()
+		s.command("b", "c")
+		s.want("a b c", "a b c")
+		s.setDown(true)
+		s.command("away")
+		s.site.restoreBackup(second)
+		if !s.interruptCatchUp() {
+			s.t.Fatal("the ack floor has not fallen")
+		}
+		s.site.restoreBackup(second)
+		s.setDown(false)
+		s.want("a b c away", "a b c away")
+		s.wantCounts(0, 2)
+	})
+}
+
+// interruptCatchUp connects the shop until it has lowered the ack floor of the hub's consumer. It reports whether that has happened.
+func (s *shop) interruptCatchUp() bool {
+	var highest uint64
+	s.setDown(false)
+	defer s.setDown(true)
+	return s.runUntil(40*second, func() bool {
+		hub := s.hub.leader()
+		if hub == nil {
+			return false
+		}
+		floor := hub.member.Machine().Account("").Consumer(commands, "to-north").State().AckFloor.Stream
+		highest = max(highest, floor)
+		return floor < highest
+	})
+}
+
 // The rule: the valve gets each command of the hub's present history, and no command twice. The buckets end equal to the hub's.
 func TestAShopGetsEachCommandOnceWhateverHistoriesItsHubHas(t *testing.T) {
 	tier.Long(t)
@@ -242,7 +276,8 @@ func TestAShopGetsEachCommandOnceWhateverHistoriesItsHubHas(t *testing.T) {
 	}
 }
 
-// The rule: the valve gets no command twice. It misses only those from before a restore of the shop at which the hub could not tell.
+// The rule: the valve gets no command twice. It misses only those from before a restore of the shop, and only if the hub
+// has changed its history since the shop's backup.
 func TestARestoredShopRepeatsNoCommand(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -252,25 +287,32 @@ func TestARestoredShopRepeatsNoCommand(t *testing.T) {
 			s := newShop(t, seed, 1+2*int(seed/3%2), nil)
 			s.command("first")
 			s.want("first", "first")
-			s.hub.backUp()
+			random, hub, hubCanTell := s.site.random, &hubOperator{shop: s}, true
+			hub.act(0)
 			s.site.backUp()
-			var excused []string
-			random, hubCanTell := s.site.random, true
+			var beforeRestore, excused []string
 			for range 10 {
 				s.setDown(true) // the acks have arrived, so the hub knows of each command that the valve has
 				s.storeSome()
-				if random.IntN(4) == 0 {
-					t.Log("restore the hub")
-					s.hub.restoreBackup(second)
+				changesHub := random.IntN(3) == 0
+				if changesHub {
+					hub.act(2 + random.IntN(6))
 					hubCanTell = false
 				}
-				if random.IntN(2) == 0 {
+				restores := random.IntN(3)
+				for i := range restores {
+					if i > 0 {
+						s.interruptCatchUp()
+					}
 					t.Log("restore the shop")
-					if !hubCanTell {
-						excused = append(excused, s.hub.texts(commands)...)
+					for len(beforeRestore) < s.published {
+						beforeRestore = append(beforeRestore, fmt.Sprint(len(beforeRestore)+1))
 					}
 					s.site.restoreBackup(2 * second)
 					s.pass(2 * second)
+				}
+				if changesHub || (restores > 0 && !hubCanTell) {
+					excused = beforeRestore
 				}
 				s.storeSome()
 				s.setDown(false)
@@ -283,7 +325,7 @@ func TestARestoredShopRepeatsNoCommand(t *testing.T) {
 				s.await(func() string { return s.missedOrRepeated(excused) + s.unequalBuckets() })
 				switch random.IntN(4) {
 				case 0:
-					s.hub.backUp()
+					hub.act(0)
 				case 1:
 					s.site.backUp()
 					hubCanTell = true

@@ -251,6 +251,9 @@ func (a *Service) grant(r *call, result *machine.Result) {
 	if rc.holdfast || last > 0 {
 		header = wire.AppendPairLine(header, wire.Missing, first, last)
 	}
+	if deliversToSite(c) {
+		header = wire.AppendNumberLine(header, wire.Reached, c.Confirmed())
+	}
 	if rc.impliesStart {
 		header = wire.AppendNumberLine(header, wire.Skipped, countSkipped(c))
 	}

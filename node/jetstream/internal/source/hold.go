@@ -1,6 +1,9 @@
 package source
 
 import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/internal/header"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 	"holdfast/node/serving/frontend"
@@ -10,8 +13,10 @@ import (
 // the site. If the hub cannot tell, they get only the commands from after the restore. A mirror that has stopped below
 // feature.RestoredMirrors gives them none of its backlog.
 //
-// The machine begins a hold in both cases. The leader notes the time, and asks the hub for the ack floor of the mirror's consumer.
-// It commits the floor before it asks for messages, because that request lowers the floor.
+// The machine begins a hold in both cases. The leader notes the time, and asks the hub how far the site has ever come. That floor
+// is a sequence of one history. Each shift replaces it with the time, however much later the mirror meets the other history.
+//
+// A hub of release 1.1 names only its consumer's ack floor, which a request for messages lowers. So the leader commits the floor first.
 
 // hold returns the kind of the mirror's hold.
 func (f *fetcher) hold() machine.HoldKind {
@@ -32,10 +37,18 @@ func (f *fetcher) proposeHold(kind machine.HoldKind, floor uint64) {
 	f.await(0, nil, wire.Receipt{})
 }
 
-// takeFloor takes the response to a reset without headers and payload, which leaves the floor as it is. A site may not ask
-// for the consumer's info. If the hub has another history by now, the shift that follows makes the floor void.
-func (f *fetcher) takeFloor(floor uint64) {
-	if floor == 0 {
+// floorHeader returns the header of a reset that leaves the ack floor as it is, and asks for the origin's identity. A site may
+// not ask for the consumer's info.
+func floorHeader() []byte {
+	return append(wire.AppendLine([]byte(wire.HeaderLine), server.JSStreamIdentity, ""), wire.CRLF...)
+}
+
+// takeFloor takes the response to that reset.
+func (f *fetcher) takeFloor(header []byte, ackFloor uint64) {
+	reached, _ := wire.ParseNumber(natsheader.Value(header, wire.Reached))
+	floor, identity := max(ackFloor, reached), wire.IdentityIn(header)
+	isOtherHistory := identity != "" && f.identity != "" && identity != f.identity
+	if floor == 0 || isOtherHistory {
 		f.proposeHold(machine.HoldByTime, 0)
 	} else {
 		f.proposeHold(machine.HoldByFloor, floor)
@@ -60,8 +73,8 @@ func (f *fetcher) isHeld(o *machine.Origin) bool {
 	return f.hold() == machine.HoldByFloor && o.Seq <= f.stream.Course().Hold.Floor
 }
 
-// boundHold comes before the proposal of a message. It ends a hold by time before the first newer message, so that
-// no wrong clock can hold a later one.
+// boundHold comes before the proposal of a message. It turns a hold by time into a floor before the first newer message, so that
+// no wrong clock can hold a later one of this history.
 func (f *fetcher) boundHold(o *machine.Origin) {
 	if f.holdEnd() != 0 && !f.isHeld(o) && !f.hasBoundHold {
 		f.proposeHold(machine.HoldByFloor, o.Seq-1)

@@ -65,7 +65,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 		return
 	}
 	if f.hold() == machine.HoldUnread {
-		f.takeFloor(info.AckFloor.Stream)
+		f.takeFloor(m.Header, info.AckFloor.Stream)
 		return
 	}
 	if f.shifts(m.Header, info.Delivered.Stream, now) {

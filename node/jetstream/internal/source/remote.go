@@ -230,7 +230,7 @@ func (f *fetcher) requestConsumer(now int64) {
 func (f *fetcher) resetRequest() (header, body []byte) {
 	switch {
 	case f.hold() == machine.HoldUnread:
-		return nil, nil
+		return floorHeader(), nil
 	case f.search != nil:
 		return f.search.questionHeader(), nil
 	}

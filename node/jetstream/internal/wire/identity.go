@@ -29,6 +29,9 @@ const (
 	// Missing is a pair in a response: the first and the last sequence that the receiver lacks and the origin
 	// has removed. If there is no such message, only a request with one of the last three headers gets it, with 0 twice.
 	Missing = "Holdfast-Missing"
+	// Reached is in the response to an invited site. It is the highest sequence that the site has ever acknowledged.
+	// Release 1.1 does not send it.
+	Reached = "Holdfast-Reached"
 )
 
 // The headers about the start of a new source.
