@@ -86,11 +86,17 @@ func TestLookupsFindWhatALookAtEachMessageFinds(t *testing.T) {
 			}
 			slices.Sort(names)
 			expect(t, what+"the same subjects", slices.Equal(names, subjects), true)
+			wanted, _ := wildcard.Covering(filters)
 			padded := slices.Concat([]uint64{0}, sequences, []uint64{0}) // 0 stands for no message
 			for _, from := range []uint64{somewhere(), somewhere(), 1, somewhere()} {
 				before, _ := slices.BinarySearch(sequences, from)
 				expect(t, fmt.Sprint(what, "pending from ", from), s.Pending(from, filters...), uint64(len(sequences)-before))
 				expect(t, fmt.Sprint(what, "count from ", from), s.messages.CountFrom(from, ids), uint64(len(sequences)-before))
+				sought, found, at := Stored{}, false, from
+				for most := 1 + r.IntN(50); !found && at <= s.LastSeq(); {
+					sought, found, at = s.Seek(at, wanted, most)
+				}
+				expect(t, fmt.Sprint(what, "seek from ", from), sought.Seq, padded[before+1])
 				if len(filters) == 1 {
 					next, _ := s.Next(from, filters[0])
 					last, _ := s.Last(filters[0])

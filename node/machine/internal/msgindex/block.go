@@ -262,16 +262,33 @@ func (b *block) nextInColumn(i int, id uint32) int {
 		return b.nextAlive(i)
 	}
 	width, distance := int(c.width), uint64(id)-c.base
-	for at := int(c.start) + i*width; i < b.count; i, at = i+1, at+width {
-		if width == 1 {
-			skip := bytes.IndexByte(b.page[at:c.end(b.count)], byte(distance))
+	if width == 1 {
+		for column := b.page[c.start:c.end(b.count)]; i < b.count; i++ {
+			skip := bytes.IndexByte(column[i:], byte(distance))
 			if skip < 0 {
-				return -1
+				break
 			}
-			i, at = i+skip, at+skip
+			if i += skip; b.isAlive(i) {
+				return i
+			}
 		}
-		if binary.LittleEndian.Uint64(b.page[at:])&c.mask == distance && b.isAlive(i) {
-			return i
+		return -1
+	}
+	// One load has several numbers. Subtracting 1 from each of their differences sets the top bit of one that is 0.
+	numbers, ones := 8/width, uint64(0)
+	for range numbers {
+		ones = ones<<(8*width) | 1
+	}
+	wanted, tops := distance*ones, ones<<(8*width-1)
+	for ; i < b.count; i += numbers {
+		differences := binary.LittleEndian.Uint64(b.page[int(c.start)+i*width:]) ^ wanted
+		if (differences-ones)&^differences&tops == 0 {
+			continue
+		}
+		for k := i; k < min(i+numbers, b.count); k++ {
+			if c.get(b.page, k) == uint64(id) && b.isAlive(k) {
+				return k
+			}
 		}
 	}
 	return -1

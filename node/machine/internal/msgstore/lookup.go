@@ -212,19 +212,22 @@ func (s *Store) LastOfEach(filters []string, upTo uint64, most int) ([]LastOf, b
 // Seek finds the first visible message at or after from whose subject is wanted. It inspects at most
 // most messages. Next is the sequence at which to continue, whether or not it found a message.
 func (s *Store) Seek(from uint64, wanted func(subject string) bool, most int) (stored command.Stored, found bool, next uint64) {
-	from = max(from, s.first)
-	for range most {
-		seq, ok := s.index.Next(from)
-		if !ok {
-			return command.Stored{}, false, max(from, s.last+1)
-		}
-		from = seq + 1
-		r, _ := s.index.Get(seq)
-		if wanted(s.subjects.Name(r.Subject)) && !s.IsReplaced(seq, r.Subject) {
-			return s.Describe(seq, &r), true, from
-		}
+	next = max(from, s.first)
+	if most <= 0 {
+		return command.Stored{}, false, next
 	}
-	return command.Stored{}, false, from
+	seq, stopped := s.index.NextWhere(next, func(seq uint64, id uint32) bool {
+		most--
+		found = wanted(s.subjects.Name(id)) && !s.IsReplaced(seq, id)
+		return found || most == 0
+	})
+	if !stopped {
+		return command.Stored{}, false, max(next, s.last+1)
+	}
+	if found {
+		stored, _ = s.Message(seq)
+	}
+	return stored, found, seq + 1
 }
 
 // SubjectCount is a subject with the number of its live messages.
