@@ -22,7 +22,7 @@ import (
 
 const (
 	// importStep and importBytes bound the messages that are on their way at once.
-	importStep  = 256
+	importStep  = 1024
 	importBytes = 8 << 20
 	// importPatience bounds the wait for answers.
 	importPatience = 30 * time.Second
