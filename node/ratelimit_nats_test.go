@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -172,7 +173,7 @@ func TestTheBacklogOfAClosedNATSConnectionIsDroppedAndCounted(t *testing.T) {
 		loop.Close()
 		var listed uint64
 		awaitProbe(t, func() error {
-			for _, c := range n.Server().Clients() {
+			for c := range n.Server().Clients() {
 				if c.Cid == id && c.Stop != nil {
 					listed = uint64(c.InMsgs)
 					return nil
@@ -203,7 +204,7 @@ func TestTheListCountsEachMessageOfASlowedNATSClientAsItPasses(t *testing.T) {
 	}
 	for heard := range int64(120) {
 		succeed(sub.NextMsg(servers.Timeout))
-		if c := n.Server().Clients()[0]; heard > 110 && (c.InMsgs < heard || c.InBytes != c.InMsgs) {
+		if c := slices.Collect(n.Server().Clients())[0]; heard > 110 && (c.InMsgs < heard || c.InBytes != c.InMsgs) {
 			t.Fatalf("after %d messages, the list has %d with %d bytes", heard+1, c.InMsgs, c.InBytes)
 		}
 	}

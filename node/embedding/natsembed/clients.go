@@ -2,6 +2,7 @@ package natsembed
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 
@@ -10,20 +11,33 @@ import (
 	"holdfast/node/nats/natsprivate"
 )
 
-// Clients returns the open and the last closed connections, without the node's own clients and links. Each has the name of
-// its account, but a failed login may have none.
-func (s *Server) Clients() []*server.ConnInfo {
-	report, err := s.nats.Connz(&server.ConnzOptions{State: server.ConnAll, Limit: math.MaxInt32, Username: true})
-	if err != nil { // it fails only for bad options
-		return nil
-	}
-	for _, c := range report.Conns {
-		s.links.throttle.correctCounts(c)
-		if c.Reason != server.AuthenticationViolation.String() {
-			c.Account = cmp.Or(c.Account, server.DEFAULT_GLOBAL_ACCOUNT)
+// Clients yields the open connections of NATS clients, and then the last closed ones of clients and devices. It leaves out the node's
+// own clients and links. Each has the name of its account, but a failed login may have none. An open one has only the fields of
+// natsprivate.DescribeClients.
+func (s *Server) Clients() iter.Seq[server.ConnInfo] {
+	return func(yield func(server.ConnInfo) bool) {
+		take := func(c server.ConnInfo) bool {
+			s.links.throttle.correctCounts(&c)
+			if c.Reason != server.AuthenticationViolation.String() {
+				c.Account = cmp.Or(c.Account, server.DEFAULT_GLOBAL_ACCOUNT)
+			}
+			return yield(c)
+		}
+		for c := range natsprivate.DescribeClients(s.nats) {
+			if !take(c) {
+				return
+			}
+		}
+		closed, err := s.nats.Connz(&server.ConnzOptions{State: server.ConnClosed, Limit: math.MaxInt32, Username: true})
+		if err != nil { // it fails only for bad options
+			return
+		}
+		for _, c := range closed.Conns {
+			if c.Kind == "Client" && c.IP != "" && !take(*c) {
+				return
+			}
 		}
 	}
-	return slices.DeleteFunc(report.Conns, func(c *server.ConnInfo) bool { return c.Kind != "Client" || c.IP == "" })
 }
 
 // AccountNames returns the accounts of the configuration, and the default one.

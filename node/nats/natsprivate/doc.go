@@ -95,6 +95,7 @@
 //     copies every subscription.
 //   - A client's unsent bytes, its totals, its write deadline and its limit of subscriptions. Pulls are paced by the backlog
 //     behind an inbox, and Connz cannot find that client. No method limits one client, or ends a write in progress.
+//   - The names and counts of the open clients. Connz describes all connections at length, also for a page of a few.
 //   - A sender's counts within one read, and its matched subscriptions. The server adds those counts only after the read, which
 //     may take a slowed sender an hour. No method drops a message that the server is routing.
 //   - The queue of a client's writer. Only data makes a slowed sender that has gone respond with a reset, and no method sends any.

@@ -58,7 +58,7 @@ var declared = structs{
 		"pa": "server.pubArg", "in": "server.readCache", "rtt": "time.Duration", "cid": "uint64", "mqtt": "*server.mqtt",
 		"user": "*server.NkeyUser", "darray": "[]*server.subscription",
 		"perms": "*server.permissions", "ws": "*server.websocket", "flags": "server.clientFlag", "out": "server.outbound",
-		"start": "time.Time", "last": "time.Time", "host": "string", "pubKey": "string", "nameTag": "string", "authErr": "error", "outMsgs": "int64", "outBytes": "int64",
+		"start": "time.Time", "last": "time.Time", "host": "string", "port": "uint16", "pubKey": "string", "nameTag": "string", "authErr": "error", "outMsgs": "int64", "outBytes": "int64",
 		"inMsgs": "int64", "inBytes": "int64", "replies": "map[string]*server.resp", "ping": "server.pinfo", "rttStart": "time.Time", "route": "*server.route"},
 	"route":       {"remoteName": "string", "accName": "[]uint8", "poolIdx": "int", "noPool": "bool"},
 	"pinfo":       {"tmr": "*time.Timer", "out": "int"},

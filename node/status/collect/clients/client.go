@@ -76,42 +76,43 @@ type Query struct {
 	WithTraffic bool
 }
 
-// keyOf returns what tells a client from others. It begins with the name, so that lists are in that order.
-func keyOf(protocol, name string, c *Connection) string {
+// appendKey appends what tells a client from others. It begins with the name, so that lists are in that order.
+func appendKey(key []byte, protocol, name string, c *Connection) []byte {
 	var user, ip string
 	if protocol == NATS || name == "" {
 		user = c.User
 		ip, _, _ = net.SplitHostPort(c.Address) // the address of a socket has a port
 	}
-	return strings.Join([]string{name, protocol, user, ip}, "\x00")
+	key = append(key, name...)
+	for _, part := range [...]string{protocol, user, ip} {
+		key = append(append(key, 0), part...)
+	}
+	return key
 }
 
 // clientIDOf returns the MQTT client ID that a Client.ID stands for.
 func clientIDOf(id string) (clientID string, isMQTT bool) {
 	key, err := hex.DecodeString(id)
-	clientID, isMQTT = strings.CutSuffix(string(key), keyOf(MQTT, "-", nil)[1:])
+	clientID, isMQTT = strings.CutSuffix(string(key), string(appendKey(nil, MQTT, "-", nil)[1:]))
 	return clientID, isMQTT && err == nil
 }
 
 // listing collects the clients that a query selects.
 type listing struct {
-	Query
+	selection
 	byID map[string]*Client
 }
 
-func newListing(q Query) *listing { return &listing{Query: q, byID: map[string]*Client{}} }
+func newListing(q Query) *listing {
+	return &listing{selection: selection{Query: q}, byID: map[string]*Client{}}
+}
 
 // client returns the client with a connection or session of that user, or nil if the query does not select it.
 func (l *listing) client(protocol, name string, c *Connection) *Client {
-	key := keyOf(protocol, name, c)
-	if (l.User != "" && c.User != l.User) || !strings.Contains(strings.ToLower(key), l.Match) {
+	if !l.selects(protocol, name, c) {
 		return nil
 	}
-	id := hex.EncodeToString([]byte(key))
-	if (l.ID != "" && id != l.ID) || id <= l.After {
-		return nil
-	}
-	return l.need(id, protocol, name)
+	return l.need(string(l.id), protocol, name)
 }
 
 func (l *listing) need(id, protocol, name string) *Client {

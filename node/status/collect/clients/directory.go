@@ -2,6 +2,7 @@ package clients
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"sync"
 
@@ -17,8 +18,9 @@ import (
 
 // Server is this member's NATS server.
 type Server interface {
-	// Clients returns the open and the last closed connections. Only a failed login may lack its account.
-	Clients() []*server.ConnInfo
+	// Clients yields the open connections of NATS clients, and then the last closed ones of any client. Only a failed login may
+	// lack its account.
+	Clients() iter.Seq[server.ConnInfo]
 	AccountNames() []string
 	HasOtherAccounts(account string) bool
 	RefusedLogins(account string) []mqttport.RefusedLogin
@@ -68,20 +70,19 @@ type Page struct {
 
 // List returns a page. It fails if the loop is blocked or has ended.
 func (d *Directory) List(ctx context.Context, q Query) (Page, error) {
-	sessions, err := d.sessionsOf(q)
-	if err != nil {
-		return Page{}, err
-	}
 	q.WithTraffic = true
 	if q.State == "" {
-		return d.merge(ctx, q, sessions), nil
+		return d.merge(ctx, q)
 	}
 	// No member knows the state of a client by itself, so this searches merged pages.
 	const searchedClients = 500
 	page, search := Page{Items: []*Client{}}, q
 	search.Limit = searchedClients
 	for {
-		part := d.merge(ctx, search, sessions)
+		part, err := d.merge(ctx, search)
+		if err != nil {
+			return Page{}, err
+		}
 		page.Items = append(page.Items, slices.DeleteFunc(part.Items, func(c *Client) bool { return c.state() != q.State })...)
 		page.Missing = slices.Compact(slices.Sorted(slices.Values(append(page.Missing, part.Missing...))))
 		if part.Next == "" || len(page.Items) > q.Limit || ctx.Err() != nil {
@@ -92,7 +93,11 @@ func (d *Directory) List(ctx context.Context, q Query) (Page, error) {
 }
 
 // merge returns a page of the sessions and of the connections at all members, in any state.
-func (d *Directory) merge(ctx context.Context, q Query, sessions []nodestatus.Session) Page {
+func (d *Directory) merge(ctx context.Context, q Query) (Page, error) {
+	sessions, err := d.sessionsOf(q)
+	if err != nil {
+		return Page{}, err
+	}
 	responses, missing := d.askAll(ctx, frame{Query: &q})
 	l := newListing(q)
 	for i := range sessions {
@@ -111,7 +116,7 @@ func (d *Directory) merge(ctx context.Context, q Query, sessions []nodestatus.Se
 			l.merge(part)
 		}
 	}
-	return Page{Items: l.first(), Missing: missing}.cut(q.Limit)
+	return Page{Items: l.first(), Missing: missing}.cut(q.Limit), nil
 }
 
 func (p Page) cut(limit int) Page {
@@ -128,7 +133,10 @@ func (d *Directory) sessionsOf(q Query) ([]nodestatus.Session, error) {
 		source.IsViewer = func(login string) bool { return d.Server.UserOf(login) == q.User }
 	}
 	if q.ID == "" {
-		return source.List(q.Account)
+		page := selection{Query: q}
+		return source.ListSome(q.Account, func(clientID, login string) bool {
+			return page.admits(MQTT, clientID, &Connection{User: d.Server.UserOf(login)})
+		})
 	}
 	if clientID, isMQTT := clientIDOf(q.ID); isMQTT {
 		return source.Find(q.Account, clientID)

@@ -5,6 +5,7 @@
 // one that has asked merges them with the MQTT sessions of its own state.
 //
 //	client.go     what a client is, and how the parts of one are merged
+//	selection.go  which connections and sessions a page needs
 //	local.go      the connections of this member
 //	rates.go      their present rates
 //	ranking.go    the clients of all accounts, the busiest first

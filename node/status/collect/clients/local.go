@@ -30,50 +30,60 @@ type record struct {
 	traffic        nodestatus.Traffic
 	// counter names the counts in traffic. The broker adds those of an open connection to the heir when the connection ends.
 	counter, heir counter
+	connection    counter // the same before and after its end
 }
 
-// records returns the connections of all accounts at this member, without their rates.
-func (d *Directory) records() ([]record, error) {
-	type accountPeer struct {
-		account string
-		broker.Peer
+// records returns the wanted connections of all accounts at this member, without their rates. It shows the others to skip. The loop
+// calls both functions too, and they must not keep a record.
+func (d *Directory) records(isWanted func(*record) bool, skip func(*record)) ([]record, error) {
+	var r record // one for all connections, so that a skipped one allocates nothing
+	keeps := func() bool {
+		if isWanted(&r) {
+			return true
+		}
+		skip(&r)
+		return false
 	}
-	var at streamstats.Moment
-	peers, err := streamstats.Gather(d.Loop, func(*machine.Machine) iter.Seq[accountPeer] {
-		at = streamstats.MomentOf(d.Clock)
-		return func(yield func(accountPeer) bool) {
+	devices, err := streamstats.Gather(d.Loop, func(*machine.Machine) iter.Seq[*record] {
+		at := streamstats.MomentOf(d.Clock)
+		return func(yield func(*record) bool) {
 			for _, account := range d.brokerAccounts() {
 				if b := d.Broker(account); b != nil { // the member may have stopped it between two turns
 					for p := range b.Peers() {
-						if !yield(accountPeer{account, p}) {
+						if r = d.recordOfDevice(account, &p, at); keeps() && !yield(&r) {
 							return
 						}
 					}
 				}
 			}
 		}
-	}, func(p accountPeer) accountPeer { return p })
+	}, func(r *record) record { return *r })
 	if err != nil {
 		return nil, err
 	}
 	// A connection that ends meanwhile may be reported twice, and must count once.
-	var records []record
+	records := devices[:0]
 	places := map[counter]int{}
-	add := func(connection counter, r record) {
-		if place, isListed := places[connection]; !isListed {
-			places[connection] = len(records)
+	add := func(r record) {
+		if place, isListed := places[r.connection]; !isListed {
+			places[r.connection] = len(records)
 			records = append(records, r)
 		} else if !r.Ended.IsZero() {
 			records[place] = r
 		}
 	}
-	for _, p := range peers {
-		add(counter{account: p.account, number: p.Number}, d.recordOfDevice(p.account, &p.Peer, at))
+	for _, device := range devices {
+		add(device)
 	}
-	for _, info := range d.Server.Clients() {
+	for info := range d.Server.Clients() {
 		// The server also has a record of each connection of the broker. Only a failed login is news.
-		if info.Type != MQTT || isFailedLogin(info) {
-			add(counter{number: info.Cid}, d.recordOfServer(info))
+		if info.Type == MQTT && !isFailedLogin(&info) {
+			continue
+		}
+		if r = d.recordOfServer(&info); keeps() {
+			perSecond, slowed, dropped := d.Server.ThrottleOf(info.Cid)
+			r.traffic.RateLimit, r.traffic.Slowed, r.traffic.Dropped = float64(perSecond), slowed, dropped
+			add(r)
 		}
 	}
 	return records, nil
@@ -91,7 +101,7 @@ func (d *Directory) recordOfDevice(account string, p *broker.Peer, at streamstat
 	t := &p.Traffic
 	r := record{
 		Connection: Connection{Member: d.Name, User: d.Server.UserOf(p.User), Address: p.Address, Version: versions[p.Version], Since: at.Date(p.Since)},
-		account:    account, protocol: MQTT, name: p.ClientID,
+		account:    account, protocol: MQTT, name: p.ClientID, connection: counter{account: account, number: p.Number},
 		traffic: nodestatus.Traffic{
 			In:  nodestatus.Flow{Messages: t.MessagesIn, Bytes: t.BytesIn},
 			Out: nodestatus.Flow{Messages: t.MessagesOut, Bytes: t.BytesOut},
@@ -108,7 +118,7 @@ func (d *Directory) recordOfDevice(account string, p *broker.Peer, at streamstat
 		ended.clientID = p.ClientID
 	}
 	if p.Why == "" {
-		r.counter, r.heir = counter{account: account, number: p.Number}, ended
+		r.counter, r.heir = r.connection, ended
 	} else {
 		r.counter, r.Ended, r.Reason = ended, at.Date(p.EndedAt), p.Why
 	}
@@ -125,14 +135,12 @@ func (d *Directory) recordOfServer(info *server.ConnInfo) record {
 			Member: d.Name, User: d.Server.UserOf(info.AuthorizedUser), Address: net.JoinHostPort(info.IP, strconv.Itoa(info.Port)),
 			Version: shorten(strings.TrimSpace(info.Lang + " " + info.Version)), Since: info.Start.UTC(), serverID: info.Cid,
 		},
-		account: info.Account, protocol: NATS, name: shorten(info.Name), counter: counter{number: info.Cid},
+		account: info.Account, protocol: NATS, name: shorten(info.Name), counter: counter{number: info.Cid}, connection: counter{number: info.Cid},
 		traffic: nodestatus.Traffic{
 			In:  nodestatus.Flow{Messages: uint64(info.InMsgs), Bytes: uint64(info.InBytes)},
 			Out: nodestatus.Flow{Messages: uint64(info.OutMsgs), Bytes: uint64(info.OutBytes)},
 		},
 	}
-	perSecond, slowed, dropped := d.Server.ThrottleOf(info.Cid)
-	r.traffic.RateLimit, r.traffic.Slowed, r.traffic.Dropped = float64(perSecond), slowed, dropped
 	if info.Stop != nil {
 		r.Ended, r.Reason = info.Stop.UTC(), strings.ToLower(info.Reason)
 	}
@@ -145,21 +153,28 @@ func (d *Directory) recordOfServer(info *server.ConnInfo) record {
 	return r
 }
 
-// collect returns all connections of this member that a query selects.
+// collect returns the connections of this member that a query selects. It is complete only for the clients of listing.first.
 func (d *Directory) collect(q Query) (*listing, error) {
-	read := d.records
-	if q.WithTraffic {
-		read = d.recordsWithRates
+	isOnlyAccount := !d.Server.HasOtherAccounts(q.Account)
+	read := func(skip func(*record)) ([]record, error) {
+		page := selection{Query: q}
+		return d.records(func(r *record) bool {
+			return (r.account == q.Account || r.account == "" && isOnlyAccount) && page.admits(r.protocol, r.name, &r.Connection)
+		}, skip)
 	}
-	records, err := read()
+	var records []record
+	var err error
+	if q.WithTraffic {
+		records, err = d.sampler.measure(read)
+	} else {
+		records, err = read(func(*record) {})
+	}
 	if err != nil {
 		return nil, err
 	}
-	l, isOnlyAccount := newListing(q), !d.Server.HasOtherAccounts(q.Account)
+	l := newListing(q)
 	for i := range records {
-		if r := &records[i]; r.account == q.Account || r.account == "" && isOnlyAccount {
-			l.addRecord(r)
-		}
+		l.addRecord(&records[i])
 	}
 	if q.User == "" { // a user of Mosquitto's files is not the caller who has the same name
 		for _, r := range d.Server.RefusedLogins(q.Account) {
@@ -170,8 +185,6 @@ func (d *Directory) collect(q Query) (*listing, error) {
 	}
 	return l, nil
 }
-
-func (d *Directory) recordsWithRates() ([]record, error) { return d.sampler.measure(d.records) }
 
 func shorten(text string) string { return strings.ToValidUTF8(text[:min(len(text), maxNameBytes)], "") }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -19,8 +21,8 @@ import (
 // oneWorker is a NATS server with one client.
 type oneWorker struct{ Server }
 
-func (oneWorker) Clients() []*server.ConnInfo {
-	return []*server.ConnInfo{{Cid: 1, Account: "A", Name: "worker", AuthorizedUser: "app", IP: "192.0.2.1", Port: 1, InMsgs: 7}}
+func (oneWorker) Clients() iter.Seq[server.ConnInfo] {
+	return slices.Values([]server.ConnInfo{{Cid: 1, Account: "A", Name: "worker", AuthorizedUser: "app", IP: "192.0.2.1", Port: 1, InMsgs: 7}})
 }
 func (oneWorker) AccountNames() []string                  { return []string{"A", "B"} }
 func (oneWorker) ThrottleOf(uint64) (int, uint64, uint64) { return 0, 0, 0 }

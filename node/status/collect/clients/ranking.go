@@ -49,7 +49,9 @@ func (d *Directory) check(filter *nodestatus.ClientFilter) error {
 }
 
 func (d *Directory) rankHere(filter *nodestatus.ClientFilter) (*nodestatus.ClientList, error) {
-	records, err := d.recordsWithRates()
+	records, err := d.sampler.measure(func(skip func(*record)) ([]record, error) {
+		return d.records(func(*record) bool { return true }, skip)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -48,8 +48,11 @@ type sampler struct {
 	forget       *time.Timer
 }
 
+// reader returns some connections, and shows all others to skip.
+type reader func(skip func(*record)) ([]record, error)
+
 // measure returns the result of read with the rates filled in. It waits for up to rateWindow.
-func (s *sampler) measure(read func() ([]record, error)) ([]record, error) {
+func (s *sampler) measure(read reader) ([]record, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.forget != nil {
@@ -57,7 +60,7 @@ func (s *sampler) measure(read func() ([]record, error)) ([]record, error) {
 	}
 	defer s.forgetLater()
 	if !s.newer.isRecent() {
-		_, first, err := takeSample(read)
+		_, first, err := takeSample(read, true)
 		if err != nil {
 			return nil, err
 		}
@@ -66,11 +69,12 @@ func (s *sampler) measure(read func() ([]record, error)) ([]record, error) {
 	if !s.older.isRecent() {
 		time.Sleep(rateWindow - time.Since(s.newer.at))
 	}
-	records, now, err := takeSample(read)
+	isDue := time.Since(s.newer.at) >= rateWindow
+	records, now, err := takeSample(read, isDue)
 	if err != nil {
 		return nil, err
 	}
-	if now.at.Sub(s.newer.at) >= rateWindow {
+	if isDue {
 		s.older, s.newer = s.newer, now
 	}
 	setRates(records, s.older, now)
@@ -85,13 +89,19 @@ func (s *sampler) forgetLater() {
 	})
 }
 
-func takeSample(read func() ([]record, error)) ([]record, *sample, error) {
-	at := time.Now()
-	records, err := read()
-	s := &sample{at: at, readings: make(map[counter]reading, len(records))}
+// takeSample notes the counts of all connections if the sample is to be kept. Otherwise it notes only those that the rates of the
+// returned records need.
+func takeSample(read reader, isKept bool) ([]record, *sample, error) {
+	s := &sample{at: time.Now(), readings: map[counter]reading{}}
+	note := func(r *record) { s.readings[r.counter] = reading{countsOf(&r.traffic), r.heir} }
+	records, err := read(func(r *record) {
+		// The heir of a device without a client ID of its own is listed as another client.
+		if isKept || (r.heir.account != "" && r.heir.clientID == "") {
+			note(r)
+		}
+	})
 	for i := range records {
-		r := &records[i]
-		s.readings[r.counter] = reading{countsOf(&r.traffic), r.heir}
+		note(&records[i])
 	}
 	return records, s, err
 }
@@ -101,6 +111,9 @@ func setRates(records []record, before, now *sample) {
 	// The heir of a connection that has ended has also got the messages from before the first sample.
 	inherited := map[counter]counts{}
 	for key, old := range before.readings {
+		if _, hasHeir := now.readings[old.heir]; !hasHeir {
+			continue
+		}
 		if _, remains := now.readings[key]; !remains {
 			sum := inherited[old.heir]
 			for i := range sum {

@@ -33,6 +33,11 @@ func RegistriesOf(m *machine.Machine, account string) []*machine.MQTTRegistry {
 
 // List returns the sessions by account and client ID, each with its first subscriptions.
 func (v Sessions) List(account string) ([]nodestatus.Session, error) {
+	return v.ListSome(account, func(string, string) bool { return true })
+}
+
+// ListSome is List for the sessions that isWanted accepts. The loop calls that function.
+func (v Sessions) ListSome(account string, isWanted func(clientID, login string) bool) ([]nodestatus.Session, error) {
 	var at Moment
 	var ledger []findings.MQTTLoss
 	each := func(m *machine.Machine) iter.Seq[*machine.MQTTSession] {
@@ -41,7 +46,7 @@ func (v Sessions) List(account string) ([]nodestatus.Session, error) {
 			for _, r := range RegistriesOf(m, account) {
 				ledger = append(ledger, describeCounts(r, r.OpenLedger(at.now), at)...)
 				for s := range r.EachSession() {
-					if !yield(s) {
+					if isWanted(s.ClientID, s.User) && !yield(s) {
 						return
 					}
 				}
