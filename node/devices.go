@@ -1,7 +1,6 @@
 package node
 
 import (
-	"slices"
 	"time"
 
 	"holdfast/internal/mqtt/bridge"
@@ -83,29 +82,17 @@ func (n *Node) putDeviceInputs(account string, inputs []device.Input) {
 
 // handleDevices passes inputs to the member for up to chunksSlice. The rest waits for the next turn.
 func (n *Node) handleDevices(arrived []deviceInput) {
-	if len(n.devices) == 0 {
-		n.devices = append(n.devices, arrived[n.takeDevices(arrived):]...)
-	} else {
-		n.devices = append(n.devices, arrived...)
-		n.devices = slices.Delete(n.devices, 0, n.takeDevices(n.devices))
-	}
-	if len(n.devices) > 0 {
-		n.mail.wake()
-		return
-	}
-	n.devices = nil
-	n.links.HeardTaken()
-}
-
-// takeDevices returns how many of the inputs the member has taken.
-func (n *Node) takeDevices(inputs []deviceInput) (taken int) {
 	const betweenLooks = 64 // at the clock
-	for begin := time.Now(); taken < len(inputs); {
-		n.member.HandleDevice(inputs[taken].account, &inputs[taken].Input)
+	begin, taken := time.Now(), 0
+	n.devices.pass(arrived, func(in *deviceInput) bool {
+		n.member.HandleDevice(in.account, &in.Input)
 		taken++
-		if taken%betweenLooks == 0 && time.Since(begin) >= chunksSlice {
-			break
-		}
+		return taken%betweenLooks != 0 || time.Since(begin) < chunksSlice
+	})
+	if len(n.devices.inputs) == 0 {
+		n.links.HeardTaken()
 	}
-	return taken
+	if !n.devices.isEmpty() {
+		n.mail.wake()
+	}
 }

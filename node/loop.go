@@ -192,7 +192,7 @@ func (n *Node) handle(m *mail) {
 	}
 	n.chunks = append(n.chunks, m.chunks...)
 	n.handleChunks()
-	if len(m.devices)+len(n.devices) > 0 {
+	if len(m.devices) > 0 || !n.devices.isEmpty() {
 		n.board.Doing(activity.MQTTClients)
 		n.handleDevices(m.devices)
 	}

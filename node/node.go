@@ -73,7 +73,7 @@ type Node struct {
 	listens     bool              // the server accepts clients
 	copyRate    int               // nats.copy_kbit_per_s in bytes per second
 	chunks      []arrived         // client messages that are not handled yet
-	devices     []deviceInput     // the same for MQTT
+	devices     deviceQueue       // the same for MQTT
 	bridges     []*bridge.Settings
 	mqtt        config.MQTT
 	peers       *peering.Peers

@@ -156,7 +156,7 @@ type terms struct {
 func (h *host) take(in *device.Input) {
 	c := h.byLink[in.Link]
 	switch {
-	case c == nil && in.Kind == device.Received && in.Packet.Type == packet.Connect:
+	case c == nil && in.IsConnect():
 		h.connect(in)
 	case c == nil:
 	case in.Kind == device.Restricted:

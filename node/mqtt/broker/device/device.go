@@ -189,6 +189,9 @@ type Input struct {
 	WildHosts int
 }
 
+// IsConnect reports whether the input is a CONNECT packet.
+func (in *Input) IsConnect() bool { return in.Kind == Received && in.Packet.Type == packet.Connect }
+
 // Service says whether the broker serves new MQTT connections. They wait until it does.
 type Service uint8
 
