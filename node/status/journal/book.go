@@ -84,6 +84,8 @@ type line struct {
 	present   string
 	presentAt moment
 	isSeen    bool // the last status has confirmed this open line
+	// ofKind and ofKey count the book's lines with this line's kind and key.
+	ofKind, ofKey *int
 
 	stored
 }
@@ -135,13 +137,15 @@ type stored struct {
 type book struct {
 	calendar
 	lines   []*line // in the order of First
+	kinds   tally[string]
+	keys    tally[key]
 	samples []*sample
 	facts   facts
 	marks   marks
 }
 
 func newBook() *book {
-	return &book{calendar: calendar{boots: map[int]*boot{}}, facts: facts{Values: map[string]string{}, stored: stored{isSaved: true}}}
+	return &book{kinds: tally[string]{}, keys: tally[key]{}, calendar: calendar{boots: map[int]*boot{}}, facts: facts{Values: map[string]string{}, stored: stored{isSaved: true}}}
 }
 
 // occurrence returns a line that begins now.
@@ -174,7 +178,7 @@ func (b *book) add(l *line) *line {
 		}
 		return series[0]
 	case len(series) == 0 || (len(series) < separateLines && series[0].Count == 1):
-		b.lines = append(b.lines, l)
+		b.insert(l)
 		b.trim()
 		return l
 	}
@@ -209,6 +213,9 @@ func (b *book) lengthOf(l *line) time.Duration {
 
 // seriesBefore returns the lines that a new line repeats or continues, the newest first.
 func (b *book) seriesBefore(l *line) (series []*line) {
+	if b.keys[l.key] == nil {
+		return nil
+	}
 	next := l
 	for _, earlier := range slices.Backward(b.lines) {
 		if earlier.key != l.key {
@@ -235,7 +242,14 @@ func (b *book) end(l *line, text ending, isLate bool) {
 	}
 }
 
+func (b *book) insert(l *line) {
+	b.lines = append(b.lines, l)
+	l.ofKind, l.ofKey = b.kinds.add(l.Kind), b.keys.add(l.key)
+}
+
 func (b *book) remove(l *line) {
+	b.kinds.remove(l.Kind)
+	b.keys.remove(l.key)
 	b.lines = slices.DeleteFunc(b.lines, func(other *line) bool { return other == l })
 }
 
@@ -254,17 +268,17 @@ func (b *book) trim() {
 
 // mostDispensable returns an expired line, or else the oldest line of the most frequent subject of the most frequent kind.
 func (b *book) mostDispensable() (found *line) {
-	ofKind, ofKey := map[string]int{}, map[key]int{}
-	for _, l := range b.lines {
-		if !l.IsOpen && b.hasExpired(l.Last) && (l.End == nil || b.hasExpired(*l.End)) {
-			return l
-		}
-		ofKind[l.Kind]++
-		ofKey[l.key]++
-	}
 	most := 0
+	var fresh *moment // the last one that was found not to have expired; later ones of its boot need no date
 	for _, l := range b.lines {
-		if rank := ofKind[l.Kind]*len(b.lines) + ofKey[l.key]; rank > most {
+		if fresh == nil || l.Last.Boot != fresh.Boot || l.Last.Up < fresh.Up {
+			if !b.hasExpired(l.Last) {
+				fresh = &l.Last
+			} else if !l.IsOpen && (l.End == nil || b.hasExpired(*l.End)) {
+				return l
+			}
+		}
+		if rank := *l.ofKind*len(b.lines) + *l.ofKey; rank > most {
 			found, most = l, rank
 		}
 	}

@@ -56,7 +56,7 @@ func load(c content, now Reading) (*book, ledger, *record) {
 	}
 	for _, r := range slices.Backward(c.records) {
 		if r.Line != nil && byID[r.Line.ID] == r.Line {
-			b.lines = append(b.lines, r.Line)
+			b.insert(r.Line)
 			for _, id := range r.Line.Replaces { // these are older records
 				delete(byID, id)
 			}
