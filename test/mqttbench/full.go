@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"net"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -22,8 +23,10 @@ import (
 
 const (
 	// mostDevices is more than fit into defaultLimitMiB.
-	mostDevices  = 12_000
-	readingBytes = 16_000
+	mostDevices = 12_000
+	// mostFileDevices is the same at a listener of mosquitto.conf.
+	mostFileDevices = 15_000
+	readingBytes    = 16_000
 )
 
 // fullFleet is as many devices as a node with defaultLimitMiB admits. All reconnect at once, and then each publishes readingBytes.
@@ -31,17 +34,29 @@ type fullFleet struct {
 	isPersistent bool
 	filters      int // of each device
 	hasTLS       bool
+	// hasMosquittoFile puts the devices at a listener of mosquitto.conf, with an ACL.
+	hasMosquittoFile bool
 	// stalledBytes is the size of a further packet, in whose middle each device falls silent, or 0.
 	stalledBytes int
 }
 
 func (f fullFleet) as(name, title string) load {
-	return load{name: name, title: title, unit: asCount, run: f.run, sessions: mostDevices, isLimited: true, hasTLS: f.hasTLS, alone: true}
+	return load{
+		name: name, title: title, unit: asCount, run: f.run, sessions: f.size(), isLimited: true, alone: true,
+		hasTLS: f.hasTLS, hasMosquittoFile: f.hasMosquittoFile,
+	}
+}
+
+func (f fullFleet) size() int {
+	if f.hasMosquittoFile {
+		return mostFileDevices
+	}
+	return mostDevices
 }
 
 // run counts the devices that are connected in the end.
 func (f fullFleet) run(t *turn) measurement {
-	devices := make([]*client, t.scaled(mostDevices))
+	devices := make([]*client, t.scaled(f.size()))
 	for _, clients := range []int{clientsAtOnce, 1} { // the last devices of the first round take each other's place
 		var isFull atomic.Bool
 		t.Parallel(len(devices), clients, func(i int) {
@@ -109,6 +124,16 @@ func (f fullFleet) join(t *turn, number int, subscribes bool) (c *client) {
 		return err
 	})
 	return c
+}
+
+// withMosquittoFile turns a member's MQTT port into a listener of mosquitto.conf.
+func (t *turn) withMosquittoFile(m *servers.Member) {
+	host, port, err := net.SplitHostPort(t.cluster.MQTTAddress(m))
+	must.Do(err)
+	must.Do(os.WriteFile(m.Path("acl"), []byte("topic read dev/#\ntopic write readings\npattern readwrite state/%c/#\n"), 0o600))
+	settings := fmt.Sprintf("listener %s %s\nallow_anonymous true\nacl_file %s\n", port, host, m.Path("acl"))
+	must.Do(os.WriteFile(m.Path("mosquitto.conf"), []byte(settings), 0o600))
+	m.Include, m.Tables = "", "[mqtt]\ninclude = \"mosquitto.conf\"\n"
 }
 
 // withTLS gives a member's MQTT port a certificate, which the turn's clients trust.

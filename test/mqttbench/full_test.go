@@ -29,13 +29,15 @@ func TestFullFleetsFitIntoMemory(t *testing.T) {
 		least, most float64
 		peakMiB     int64
 	}{
-		"memory-2k":        {sessionRounds, 1, 22 << 10, defaultLimitMiB},
-		"full-clean":       {1, 10_000, mostDevices - 1, defaultLimitMiB},
-		"full-persistent":  {1, 4400, mostDevices - 1, defaultLimitMiB},
-		"full-stalled":     {1, 10_000, mostDevices - 1, defaultLimitMiB},
-		"full-tls":         {1, withTLS, mostDevices - 1, peakWithTLSMiB},
-		"full-tls-slow":    {1, slowDevices, slowDevices, slowPeakMiB},
-		"full-tls-stalled": {1, withTLS, mostDevices - 1, peakWithTLSMiB},
+		"memory-2k":         {sessionRounds, 1, 22 << 10, defaultLimitMiB},
+		"full-clean":        {1, 10_000, mostDevices - 1, defaultLimitMiB},
+		"full-persistent":   {1, 4400, mostDevices - 1, defaultLimitMiB},
+		"full-stalled":      {1, 10_000, mostDevices - 1, defaultLimitMiB},
+		"full-file":         {1, 12_000, mostFileDevices - 1, defaultLimitMiB},
+		"full-file-stalled": {1, 12_000, mostFileDevices - 1, defaultLimitMiB},
+		"full-tls":          {1, withTLS, mostDevices - 1, peakWithTLSMiB},
+		"full-tls-slow":     {1, slowDevices, slowDevices, slowPeakMiB},
+		"full-tls-stalled":  {1, withTLS, mostDevices - 1, peakWithTLSMiB},
 	}
 	for _, l := range loads {
 		want, isBounded := bounds[l.name]

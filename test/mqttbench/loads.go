@@ -15,15 +15,16 @@ type load struct {
 	unit        *benchmark.Unit
 	run         func(*turn) measurement
 
-	nodes           int // of Holdfast; 0 stands for 1
-	syncTime        time.Duration
-	sessions        int    // that the load opens, if they are many
-	settings        string // of Holdfast
-	savesEachChange bool   // Mosquitto
-	alone           bool   // Mosquitto has nothing to compare
-	bridge          bridging
-	isLimited       bool // to defaultLimitMiB, which the kernel does not enforce
-	hasTLS          bool
+	nodes            int // of Holdfast; 0 stands for 1
+	syncTime         time.Duration
+	sessions         int    // that the load opens, if they are many
+	settings         string // of Holdfast
+	savesEachChange  bool   // Mosquitto
+	alone            bool   // Mosquitto has nothing to compare
+	bridge           bridging
+	isLimited        bool // to defaultLimitMiB, which the kernel does not enforce
+	hasTLS           bool
+	hasMosquittoFile bool
 }
 
 const (
@@ -66,6 +67,8 @@ var loads = []load{
 	fullFleet{filters: 1}.as("full-clean", "clean devices with one filter in 512 MiB"),
 	fullFleet{filters: 10, isPersistent: true}.as("full-persistent", "persistent devices with ten filters in 512 MiB"),
 	fullFleet{filters: 1, stalledBytes: 100_000}.as("full-stalled", "clean devices that stall in a packet of 100 KB"),
+	fullFleet{filters: 1, hasMosquittoFile: true}.as("full-file", "clean devices at a listener of mosquitto.conf"),
+	fullFleet{filters: 1, hasMosquittoFile: true, stalledBytes: 100_000}.as("full-file-stalled", "such devices that stall in a packet of 100 KB"),
 	fullFleet{filters: 1, hasTLS: true}.as("full-tls", "clean devices with TLS"),
 	fullFleet{filters: 1, hasTLS: true, stalledBytes: readingBytes}.as("full-tls-stalled", "clean devices with TLS that stall in a packet of 16 KB"),
 	{

@@ -60,6 +60,9 @@ func (t *turn) start(broker *servers.Target) {
 	if t.load.hasTLS {
 		c.Edit = t.withTLS
 	}
+	if t.load.hasMosquittoFile {
+		c.Edit = t.withMosquittoFile
+	}
 	t.cluster = c
 	c.Create(t.Scope, t.Dir)
 	if t.load.isLimited && t.scale == 1 { // a smaller fleet does not reach the limit

@@ -102,6 +102,15 @@ type Grants struct {
 // IsUnlimited reports whether the listener has no ACL.
 func (g Grants) IsUnlimited() bool { return g.isUnlimited }
 
+// OwnBytes estimates the RAM of the rules that the patterns have made for this client. All clients of a user share the others.
+func (g Grants) OwnBytes() (bytes int) {
+	const ruleBytes = 64 // with the spare capacity of its list
+	for _, r := range g.lists[1] {
+		bytes += ruleBytes + len(r.filter)
+	}
+	return bytes
+}
+
 // Grants returns the rights of a client that has logged in.
 func (l *Listener) Grants(user, clientID string) Grants {
 	if l.acl == nil {

@@ -8,6 +8,7 @@ import (
 	"holdfast/internal/holder"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/node/mqtt/broker/device"
 	"holdfast/node/serving/frontend"
 )
 
@@ -224,7 +225,7 @@ func TestANewLeaderChargesItsOwnDevicesWithAnyQoS(t *testing.T) {
 		var refusedBytes int64 // these connections took memory until the leader had decided
 		for _, c := range r.returnDuringElection(ids[5:], fleetBudget) {
 			if c.closed {
-				refusedBytes += connectionMemory
+				refusedBytes += device.ConnectionBytes
 			}
 		}
 		if free := r.broker.freeMemory(nil); free < 0 || free > refusedBytes+fleetBudget/20 {

@@ -141,7 +141,7 @@ type bridgeLink struct {
 }
 
 func (b *bridgeLink) Login() *device.Login                { return &b.login }
-func (*bridgeLink) IsLight() bool                         { return false }
+func (*bridgeLink) MemoryBytes() int64                    { return device.ConnectionBytes }
 func (*bridgeLink) RateLimit() device.RateLimit           { return device.RateLimit{} }
 func (*bridgeLink) System() device.System                 { return nil }
 func (*bridgeLink) AssignID(string)                       {}

@@ -9,7 +9,7 @@ import (
 
 func TestALightConnectionIsChargedLessUntilItGetsRights(t *testing.T) {
 	r := newRig(t)
-	link := &client{rig: r, version: packet.V5, login: device.Login{MaxPacketBytes: rigPacketBytes}, isLight: true}
+	link := &client{rig: r, version: packet.V5, login: device.Login{MaxPacketBytes: rigPacketBytes}, savedBytes: 4096}
 	connect := packet.Packet{Type: packet.Connect, Login: &packet.Login{Version: packet.V5, ClientID: "pump", CleanStart: true}}
 	before := r.broker.Queue.ReaderMemory()
 	take := func(in device.Input, wantBytes int64) {
@@ -20,9 +20,9 @@ func TestALightConnectionIsChargedLessUntilItGetsRights(t *testing.T) {
 		expect(t, "the charge", r.broker.Queue.ReaderMemory()-before, wantBytes)
 		expect(t, "the bytes in the status", r.broker.host.connectionsMemory, wantBytes)
 	}
-	take(device.Input{Kind: device.Received, Packet: connect}, lightConnectionMemory)
-	link.isLight = false
-	take(device.Input{Kind: device.Restricted}, connectionMemory)
-	take(device.Input{Kind: device.Restricted}, connectionMemory)
+	take(device.Input{Kind: device.Received, Packet: connect}, device.ConnectionBytes-4096)
+	link.savedBytes = 0
+	take(device.Input{Kind: device.Restricted}, device.ConnectionBytes)
+	take(device.Input{Kind: device.Restricted}, device.ConnectionBytes)
 	take(device.Input{Kind: device.Ended}, 0)
 }

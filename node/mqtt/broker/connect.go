@@ -39,15 +39,8 @@ func (h *host) addConnection(link device.Link, clientID string, version packet.V
 	c.pipeline.progressAt = h.ticks
 	h.byLink[c.link] = c
 	h.byNumber[c.id.Number] = c
-	h.charge(c, memoryOf(link))
+	h.charge(c, link.MemoryBytes())
 	return c
-}
-
-func memoryOf(link device.Link) int64 {
-	if link.IsLight() {
-		return lightConnectionMemory
-	}
-	return connectionMemory
 }
 
 // charge sets the bytes that a connection takes of the memory budget, without its filters.

@@ -160,7 +160,7 @@ func (h *host) take(in *device.Input) {
 		h.connect(in)
 	case c == nil:
 	case in.Kind == device.Restricted:
-		h.charge(c, memoryOf(c.link))
+		h.charge(c, c.link.MemoryBytes())
 	case c.state == connecting:
 		c.greeting.early = append(c.greeting.early, *in)
 	case in.Kind == device.Drained:

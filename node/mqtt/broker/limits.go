@@ -26,12 +26,6 @@ const (
 	maxLiveBytes    = 16 << 20
 	maxAllLiveBytes = buffers.LiveMessages
 	fairLiveBytes   = 64 << 10
-
-	// connectionMemory estimates the RAM of an idle connection, with its socket and its login.
-	connectionMemory = 20 << 10
-	// lightConnectionMemory takes its place if device.Link.IsLight holds. Such a connection takes 12 KiB, and the rest pays for
-	// the one packet that each device may have outside all pools.
-	lightConnectionMemory = 16 << 10
 )
 
 // The bounds of the limits that a cluster chooses by itself.

@@ -212,8 +212,8 @@ type client struct {
 	owedResponses   []string // their subjects
 	full, closed    bool
 	hasNoSpace      bool
-	isLight         bool
-	isRouting       bool // in the background
+	savedBytes      int64 // of device.ConnectionBytes
+	isRouting       bool  // in the background
 	isDisplaced     bool
 	assignedID      string
 	filterChanges   []string // +PATTERN or -PATTERN
@@ -227,7 +227,7 @@ func (c *client) MaySubscribe(pattern, _ string) bool { return pattern != c.rig.
 func (c *client) ExpectResponse(subject string)       { c.owedResponses = append(c.owedResponses, subject) }
 func (c *client) Release(cost int)                    { c.unreleased -= cost }
 
-func (c *client) IsLight() bool               { return c.isLight }
+func (c *client) MemoryBytes() int64          { return device.ConnectionBytes - c.savedBytes }
 func (c *client) RateLimit() device.RateLimit { return c.rateLimit }
 func (c *client) System() device.System       { return idleSystem{} }
 func (c *client) AssignID(clientID string)    { c.assignedID = clientID }

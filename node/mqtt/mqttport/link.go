@@ -133,11 +133,32 @@ func (l *link) checkSubscriptions() {
 	}
 }
 
-func (l *link) IsLight() bool { return l.isPlain() && !l.record.IsRestricted() }
+// These are the charges of a connection without TLS and WebSocket. What they have beyond an idle connection pays for the
+// one packet that each device may have outside all pools.
+const (
+	// unrestrictedBytes is for a user of the NATS server without permissions. Such a connection takes 12 KiB.
+	unrestrictedBytes = 16 << 10
+	// fileLoginBytes is for a device at a listener of the Files, which has no record in the NATS server. It takes
+	// 5.5 KiB. With a charge of 9 KiB, the packets of a full fleet exceeded 512 MiB.
+	fileLoginBytes = 12 << 10
+)
+
+func (l *link) MemoryBytes() int64 {
+	login, isOfFiles := l.record.(*fileLogin)
+	switch {
+	case !l.isPlain():
+		return device.ConnectionBytes
+	case isOfFiles:
+		return fileLoginBytes + int64(login.rights.Load().grants.OwnBytes())
+	case l.record.IsRestricted():
+		return device.ConnectionBytes
+	}
+	return unrestrictedBytes
+}
 
 func (l *link) isPlain() bool { return l.tcp != nil && l.frames == nil }
 
-// reportRights follows a reload, after which the link may no longer be light.
+// reportRights follows a reload, after which the link may take more memory.
 func (l *link) reportRights() {
 	if l.isPlain() && l.record.IsRestricted() {
 		l.port.opts.Inputs(l.Login().Account, []device.Input{{Kind: device.Restricted, Link: l}})

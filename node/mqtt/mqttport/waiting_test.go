@@ -102,11 +102,11 @@ func TestAReloadReportsTheLinksThatAreNoLongerLight(t *testing.T) {
 	_, plain := s.connect("pump")
 	browser := s.dialWebSocket(nil)
 	browser.clientID = "browser"
-	if !plain.IsLight() || s.logIn(browser, "pump").IsLight() {
+	if plain.MemoryBytes() != unrestrictedBytes || s.logIn(browser, "pump").MemoryBytes() <= unrestrictedBytes {
 		t.Fatal("only the plain connection is light")
 	}
 	s.reload(users(`, permissions: {publish: "a"}`))
-	if _, isReported := s.restricted.Load(plain); !isReported || plain.IsLight() {
+	if _, isReported := s.restricted.Load(plain); !isReported || plain.MemoryBytes() <= unrestrictedBytes {
 		t.Error("a connection with rights is still light")
 	}
 }

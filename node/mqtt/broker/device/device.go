@@ -9,12 +9,15 @@ package device
 
 import "holdfast/internal/mqtt/packet"
 
+// ConnectionBytes is Link.MemoryBytes for a connection that is not known to take less.
+const ConnectionBytes = 20 << 10
+
 // Link is the connection of a device that has logged in. It must be comparable.
 type Link interface {
 	// Login describes the connection. The result does not change, but a later call may return other limits.
 	Login() *Login
-	// IsLight reports whether the connection has neither TLS nor a WebSocket, and its user no rights. Each of these takes RAM.
-	IsLight() bool
+	// MemoryBytes returns what the idle connection takes of the memory budget, with its socket and its login.
+	MemoryBytes() int64
 	// RateLimit returns the limit that the operator has set for the connection's messages.
 	RateLimit() RateLimit
 	// System returns the source of the topics below $SYS/broker, or nil if the connection does not get them.
@@ -159,7 +162,7 @@ const (
 	Heard                          // Message has matched an interest of the Router
 	RetainedByPeer                 // another cluster has retained Message, whose header has its QoS
 	Requested                      // only filters match the request Message of a NATS client; it has only its subjects here
-	Restricted                     // after a reload, the user of Link has rights; see [Link.IsLight]
+	Restricted                     // after a reload, the user of Link has rights; see [Link.MemoryBytes]
 )
 
 // NoRespondersStatus begins the header of the response to a request that has reached nobody.
