@@ -99,7 +99,7 @@ func (d *Door) wakeOthers() int64 {
 
 // HasDeadline implements frontend.Timed for consumers, schedules and messages that expire.
 func (d *Door) HasDeadline(by int64) bool {
-	// No event says that the bus has drained, so the reads that wait for it need the ticks.
+	// Only an empty bus wakes the loop, so the reads that wait for it need the ticks.
 	if d.readers.HasDeadline(by) || d.direct.IsServing() || d.api.IsServing() {
 		return true
 	}

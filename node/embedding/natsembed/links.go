@@ -193,6 +193,7 @@ func (ls *Links) linkOptions(l *accountLink, opts Options) bus.Options {
 		Local:       l.layout.local,
 		MaxUnread:   opts.MaxUnreadBytes,
 		Refuse:      jetstream.RefuseBusy[bus.Message],
+		Drained:     opts.WakeLoop,
 		UserOf:      ls.senderName,
 		Logger:      logger,
 	}

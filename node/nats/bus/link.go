@@ -49,6 +49,9 @@ type Options struct {
 	// Both nil: no answer. It is called by the reading goroutine with memory that
 	// is valid only during the call. Nil: such messages are dropped unanswered.
 	Refuse func(Message) (header, payload []byte)
+	// Drained is called by the writing goroutine when the last waiting message is written. It must not
+	// block, and may be nil.
+	Drained func()
 
 	// MaxPending is how many bytes may wait to be written to the server: while
 	// there are more, messages are dropped and counted. Default 64 MiB.

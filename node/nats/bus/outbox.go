@@ -20,7 +20,7 @@ const (
 	lineReserve = 1024
 	// messageWeight is what Pending adds for each message, in bytes. The server's time goes by messages, and
 	// each response waits behind all that are queued.
-	messageWeight = 256
+	messageWeight = 1024
 )
 
 // outbox is the way to the server: the owner appends to front without a lock,
@@ -288,6 +288,9 @@ func (o *outbox) write(conn net.Conn, generation uint64) {
 			}
 			o.wrote(generation, p)
 			p.release()
+			if drained := o.link.options.Drained; drained != nil && p.messages > 0 && o.waiting.Load() == 0 {
+				drained()
+			}
 		}
 	}
 }

@@ -86,6 +86,9 @@ func (cs *Set) Flush() {
 			cs.Tick(now)
 		}
 	}
+	if len(cs.stalled) > 0 && cs.outbound() <= cs.MaxOutbound/2 { // nearer to the bound, most would stall again at once
+		cs.ResumeStalled()
+	}
 	cs.deliverScheduled()
 }
 
