@@ -157,7 +157,7 @@ func TestASiteThatHasYieldedIgnoresRequests(t *testing.T) {
 	older, younger := newSite(t, "z", 0), newSite(t, "a", time.Hour)
 	younger.connect("c")
 	passLinked(older, younger, time.Second)
-	younger.handle("_STAN.pub.id.x", "reply", publishRequest("ch", "1"))
+	younger.handle("_STAN.pub.id.ch", "reply", publishRequest("ch", "1"))
 	younger.handle("_STAN.discover.id", "reply", connectRequest("d", "d"))
 	younger.settle()
 	expect(t, "responses", len(younger.take("reply")), 0)

@@ -13,6 +13,7 @@ const (
 	errInvalidClientID    = "stan: invalid clientID: only alphanumeric and `-` or `_` characters allowed"
 	errReplaced           = "client has been replaced or is no longer registered"
 	errInvalidPublish     = "stan: invalid publish request"
+	errOtherChannel       = errInvalidPublish + ": its subject must end with the name of its channel"
 	errInvalidSubscribe   = "stan: invalid subscription request"
 	errMissingClientID    = "stan: clientID missing"
 	errInvalidAckWait     = "stan: invalid ack wait time, should be >= 1s"

@@ -32,7 +32,7 @@ func TestRefusedPublishesAreCounted(t *testing.T) {
 	expect(t, "a valid publish", r.publish("orders", "1"), "")
 	expect(t, "a publish to a wildcard", r.publish("orders.*", "2"), errInvalidPublish)
 	for _, why := range []frontend.Refusal{frontend.Busy, frontend.NoLeader, frontend.InDoubt, frontend.Stopping} {
-		r.server.Origin().Refuse(&frontend.Message{Subject: []byte("_STAN.pub.id.x"), Payload: publishRequest("orders", "3")}, why)
+		r.server.Origin().Refuse(&frontend.Message{Subject: []byte("_STAN.pub.id.orders"), Payload: publishRequest("orders", "3")}, why)
 		r.server.Origin().Refuse(&frontend.Message{Subject: []byte("_STAN.sub.id"), Payload: subscription("orders", nil)}, why)
 	}
 	expect(t, "refusals", counts, refusalCounts{invalid: 1, busy: 1, leaderless: 1})
@@ -44,7 +44,7 @@ func TestANewChannelWaitsUntilAllMembersListen(t *testing.T) {
 	r := newRig(t, func(s *stanmap.Settings) { s.Limits.MaxInactivity = 50 * time.Millisecond })
 	r.connect("c")
 	origins := r.connectOrigins()
-	r.handle("_STAN.pub.id.x", "reply", publishRequest("orders", "1"))
+	r.handle("_STAN.pub.id.orders", "reply", publishRequest("orders", "1"))
 	r.pass(150 * time.Millisecond)
 	expect(t, "PubAcks before the members listen", len(r.take("reply")), 0)
 	for _, done := range origins.waiting {

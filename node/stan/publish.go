@@ -1,6 +1,7 @@
 package stan
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -29,6 +30,9 @@ func (p *publisher) channelOf(m *frontend.Message) (publish, *channelState, *ope
 	}
 	if !ok || client == nil || len(request.guid) == 0 {
 		return request, nil, refused(errInvalidPublish)
+	}
+	if !bytes.Equal(m.Subject[len(p.subjects.publish):], request.channel) { // permissions see only the subject
+		return request, nil, refused(errOtherChannel)
 	}
 	if state := p.channels.find(request.channel); state != nil {
 		return request, state, nil

@@ -195,7 +195,7 @@ func publishRequest(channel, data string) []byte {
 func (r *rig) publish(channel, data string) string {
 	r.t.Helper()
 	var ack pb.PubAck
-	r.request("_STAN.pub.id.x", publishRequest(channel, data), &ack)
+	r.request("_STAN.pub.id."+channel, publishRequest(channel, data), &ack)
 	expect(r.t, "guid", ack.Guid, "guid")
 	return ack.Error
 }
