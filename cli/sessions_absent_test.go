@@ -151,3 +151,14 @@ func TestTheGatewaysInactiveThresholdLeadsToTheLongestAbsence(t *testing.T) {
 	s := startLoneDeviceSite(t, "mqtt { consumer_inactive_threshold: '48h' }\n")
 	expect(t, "check -c "+s.File, 0, `set max_session_absence = "48h0m0s"`)
 }
+
+func TestTheQueueThatADeviceWithACleanSessionLeavesBehindIsNamed(t *testing.T) {
+	t.Parallel()
+	s := startLoneDeviceSite(t, "authorization { users: [{user: old, password: p}, {user: new, password: p, permissions: {subscribe: {deny: t.secret}}}] }\n")
+	s.connect("old", mqttclient.Options{ID: "valve", Persistent: true}).Subscribes(1, "t/#").Leaves()
+	moved := s.connect("new", mqttclient.Options{ID: "valve"}).Subscribes(1, "t/cmd")
+	s.connect("old", mqttclient.Options{ID: "plant"}).Publishes(1, "t/cmd", "open")
+	moved.Gets("t/cmd open")
+	s.carryOut(s.awaitOnly("mqtt_left_messages", "1 waiting message", `the other session "valve$user:new"`))
+	s.awaitNoFinding()
+}

@@ -33,6 +33,7 @@ func TestAUserSeesOnlyItsOwnTrafficOfAClientID(t *testing.T) {
 func TestAUserSeesOnlyItsOwnFiltersOfASession(t *testing.T) {
 	t.Parallel()
 	r, address := startWithMQTT(t)
+	device(t, address, "sensor", "valve", true).Leaves() // the owner is no stranger
 	device(t, address, "admin", "valve", true).Subscribes(1, "payroll/#").Leaves()
 	device(t, address, "sensor", "valve", true).Subscribes(1, "plant/a")
 	id := get[clients.Page](r.as("sensor"), "/v1/clients").Items[0].ID
@@ -55,6 +56,6 @@ func TestAStrangersSessionIsListedBesideTheOneThatItCouldNotErase(t *testing.T) 
 	device(t, address, "admin", "valve", true).Subscribes(1, "plant/#").Leaves()
 	device(t, address, "admin", "sender", false).Publishes(1, "plant/secret/a", "1")
 	device(t, address, "sensor", "valve", false) // it may not read that message
-	r.as("sensor").awaitClients("mqtt valve$user:sensor sensor: 1\n")
+	r.as("sensor").awaitClients("mqtt valve$user:sensor sensor: 1, 0 queued\n")
 	device(t, address, "admin", "valve", true).Gets("plant/secret/a 1")
 }

@@ -10,3 +10,6 @@ func PresentedID(sessionID string) string {
 	clientID, _, _ := strings.Cut(sessionID, UserMark)
 	return clientID
 }
+
+// IsSeparate reports whether an ID is that of a stranger's session.
+func IsSeparate(sessionID string) bool { return strings.Contains(sessionID, UserMark) }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"strings"
 
 	natsheader "holdfast/internal/header"
 	"holdfast/internal/mqtt/mqttlog"
@@ -141,7 +140,7 @@ func (h *host) checkConnect(c *conn) *packet.Error {
 		return &packet.Error{Reason: packet.ServerUnavailable, Text: "the node is stopping"}
 	case isReserved && c.line == nil:
 		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "the client ID is reserved for a bridge"}
-	case strings.Contains(c.clientID, mqttlog.UserMark) && c.line == nil:
+	case mqttlog.IsSeparate(c.clientID) && c.line == nil:
 		return &packet.Error{Reason: packet.ClientIDNotValid, Text: "a client ID must not contain " + mqttlog.UserMark}
 	}
 	return nil

@@ -15,7 +15,7 @@
 // its own machine. So its state is never behind a response that it has sent.
 //
 //	connect.go    a connection begins: the CONNECT, takeovers
-//	strangers.go  a user without a claim to a session's messages gets a session of its own
+//	strangers.go  a user without a claim to a session gets a session of its own
 //	arrivals.go   a connect waits until it is known to fit into memory
 //	redial.go     a connect waits for the packets of its predecessor
 //	leave.go      it ends: the DISCONNECT, the will, timeouts

@@ -138,7 +138,8 @@ func (l *leader) resumeConnects() {
 func (l *leader) decideConnect(c *mqttlog.Command, size int) {
 	cs, now := &l.connects, l.Node.Now()
 	old := l.registry().Session(c.ClientID)
-	if old == nil && c.Expiry == 0 && c.Will == nil {
+	// The status needs a stranger's session in the log, to name the queue that its device has left behind.
+	if old == nil && c.Expiry == 0 && c.Will == nil && !mqttlog.IsSeparate(c.ClientID) {
 		cs.lastSerial = max(cs.lastSerial+1, uint64(now))
 		l.respond(response{from: c.From, serial: cs.lastSerial})
 		return

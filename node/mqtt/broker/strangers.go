@@ -13,9 +13,9 @@ import (
 	"holdfast/node/machine"
 )
 
-// The rule: a user without a claim to the messages that wait in a session can neither take nor erase them. And no user continues
-// subscriptions that queue for another user what it may not read. Such a stranger is not refused, because it may be the device itself,
-// with a new user. It gets a session of its own, with the subscriptions that it may have, and keeps that session.
+// The rule: a user without a claim to a session can neither continue nor erase it. A claim takes the right to all that the
+// subscriptions bring the owner, and to the messages that wait. A stranger is not refused, because it may be the device itself,
+// with a new user. It gets a separate session, with the subscriptions that it may have, and keeps that session.
 //
 // The log, the other members and the operators know that session and its connection as ID$user:NAME. So it needs no other state.
 
@@ -34,7 +34,7 @@ func (h *host) chooseSession(c *conn, isClean bool) {
 	case own != nil && !own.IsBlank(): // it would queue for nobody, whatever claim the user has to the other one
 		c.clientID = ownID
 	case common != nil && h.hasUsed(login, common):
-	case h.isStranger(c, common, isClean) && h.canQueueFor(c, ownID):
+	case h.isStranger(c, common) && h.canQueueFor(c, ownID):
 		h.log(slog.LevelWarn, "MQTT client gets a session of its own, because that of its client ID is for another user's messages",
 			"client", c.clientID, "user", login, "owner", common.Owner, "session", ownID)
 		if !isClean {
@@ -47,11 +47,17 @@ func (h *host) chooseSession(c *conn, isClean bool) {
 }
 
 // isStranger reports whether a connection must leave the session of another user alone. The session may be nil.
-func (h *host) isStranger(c *conn, s *machine.MQTTSession, isClean bool) bool {
-	if hasWaitingMessages(s) {
-		return !h.mayReadBacklog(c, s)
+func (h *host) isStranger(c *conn, s *machine.MQTTSession) bool {
+	switch {
+	case hasWaitingMessages(s) && !h.mayReadBacklog(c, s):
+		return true
+	case s == nil || !s.Durable:
+		return false
+	case s.IsBlank() && s.Will != nil: // the will is all that it has, and a resumption would cancel it
+		_, mayPublish := c.link.Resolve(s.Will.Subject)
+		return !mayPublish
 	}
-	return s != nil && s.Durable && !isClean && h.readsLessThanOwner(c, s)
+	return h.readsLessThanOwner(c, s)
 }
 
 // hasWaitingMessages reports whether messages would end with a session, which may be nil.
@@ -74,13 +80,13 @@ func (h *host) hasUsed(login string, s *machine.MQTTSession) bool {
 }
 
 // mayReadBacklog reports whether a connection may read some of the messages that wait in a session, and each one that the owner
-// may still read. The filters may be wider than the rights of any user, so they only stand in for the rest of a long queue.
+// may still read. It judges only the start of a long queue.
 func (h *host) mayReadBacklog(c *conn, s *machine.MQTTSession) (readsSome bool) {
 	judged := 0
 	for subject, group := range s.BacklogSubjects() {
 		switch {
 		case judged == maxJudged:
-			return readsSome && !h.readsLessThanOwner(c, s)
+			return readsSome
 		case c.link.MayReceive(subject, group, ""):
 			readsSome = true
 		case h.hasOwner(s) && h.rightsWithin(s.Owner, s, subject).Permit(subject):

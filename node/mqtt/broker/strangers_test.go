@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
@@ -292,4 +293,44 @@ func TestAConnectJudgesOnlyTheStartOfALongQueue(t *testing.T) {
 	r.reloadUsers(testUsers{restricted: "narrow", denied: "t.b"})
 	expect(t, "a user who may not read all that the rest may be resumes", connect("narrow", "t.b"), false)
 	expect(t, "a reader of all resumes", connect("reader", ""), true)
+}
+
+func TestAStrangerCannotEraseSubscriptions(t *testing.T) {
+	for _, isClean := range []bool{false, true} {
+		for _, properties := range []*packet.Properties{nil, expiresAfter(60)} {
+			r := newRig(t)
+			r.user = "owner"
+			owner := r.connect("c", expiresAfter(60)).listen("q", 1)
+			r.user, r.forbidden = "stranger", "q"
+			r.dial(packet.Login{Version: packet.V5, ClientID: "c", CleanStart: isClean}, properties).leave()
+			r.forbidden = ""
+			r.connect("p", nil).send(publishPacket("q", "1", 1, nil))
+			owner.expect("q=1")
+		}
+	}
+}
+
+func TestTheRightToAllWaitingMessagesGivesNoClaimToWiderSubscriptions(t *testing.T) {
+	r := withWaitingMessage(t, testUsers{restricted: "narrow", denied: "t.b"}, "owner", "t/#")
+	r.user = "narrow"
+	r.connect("c", expiresAfter(60)).expect("")
+	r.connect("p", nil).send(publishPacket("t/b", "2", 1, nil))
+	r.connectAs(packet.Login{Version: packet.V5, ClientID: "c", CleanStart: true}, nil).leave()
+	r.user = "owner"
+	r.connect("c", expiresAfter(60)).expect("t/a=1, t/b=2")
+}
+
+func TestOnlyAUserWhoMayPublishADelayedWillCancelsIt(t *testing.T) {
+	for forbidden, want := range map[string]string{"will": "will=off", "": ""} {
+		r := newRig(t)
+		watcher := r.connect("watcher", nil).listen("will", 0)
+		r.user = "owner"
+		will := &packet.Will{Topic: "will", Payload: []byte("off"), Properties: &packet.Properties{WillDelay: 2}}
+		r.connectAs(packet.Login{Version: packet.V5, ClientID: "c", Will: will}, expiresAfter(60)).drop(packet.Error{})
+		r.user, r.forbidden = "other", forbidden
+		r.connect("c", expiresAfter(60))
+		r.forbidden = ""
+		r.pass(4 * time.Second)
+		watcher.expect(want)
+	}
 }
