@@ -162,3 +162,15 @@ func TestTheQueueThatADeviceWithACleanSessionLeavesBehindIsNamed(t *testing.T) {
 	s.carryOut(s.awaitOnly("mqtt_left_messages", "1 waiting message", `the other session "valve$user:new"`))
 	s.awaitNoFinding()
 }
+
+func TestASeparateSessionThatNoUserMayInheritIsNamed(t *testing.T) {
+	t.Parallel()
+	const user = "{user: %[1]s, password: p, permissions: {subscribe: %[1]s}}\n"
+	s := startLoneDeviceSite(t, "authorization { users: ["+fmt.Sprintf(user, "a")+fmt.Sprintf(user, "b")+fmt.Sprintf(user, "c")+"] }\n")
+	for _, name := range []string{"a", "b", "c"} {
+		s.connect(name, mqttclient.Options{ID: "valve", Persistent: true}).Subscribes(1, name).Leaves()
+	}
+	s.connect("a", mqttclient.Options{ID: "plant"}).Publishes(1, "b", "open")
+	s.carryOut(s.awaitOnly("mqtt_left_messages", `"valve$user:b"`, "1 waiting message", `the other session "valve$user:c"`))
+	s.awaitNoFinding()
+}

@@ -18,6 +18,7 @@ import (
 // with a new user. It gets a separate session, with the subscriptions that it may have, and keeps that session.
 //
 // The log, the other members and the operators know that session and its connection as ID$user:NAME. So it needs no other state.
+// It keeps that name if another user inherits it.
 
 // maxJudged bounds the waiting messages that one connect visits on the loop.
 const maxJudged = 4096
@@ -28,12 +29,14 @@ func (h *host) chooseSession(c *conn, isClean bool) {
 		return
 	}
 	login := c.link.Login().User
-	ownID := c.clientID + mqttlog.UserMark + cmp.Or(h.nameOf(login), login)
-	common, own := h.registry().Session(c.clientID), h.registry().Session(ownID)
+	common, ownID := h.registry().Session(c.clientID), h.separateID(c)
+	own, orphan := h.registry().Session(ownID), h.findOrphan(c)
 	switch {
 	case own != nil && !own.IsBlank(): // it would queue for nobody, whatever claim the user has to the other one
 		c.clientID = ownID
 	case common != nil && h.hasUsed(login, common):
+	case orphan != nil && !h.isHeir(c, common):
+		c.clientID = orphan.ClientID
 	case h.isStranger(c, common) && h.canQueueFor(c, ownID):
 		h.log(slog.LevelWarn, "MQTT client gets a session of its own, because that of its client ID is for another user's messages",
 			"client", c.clientID, "user", login, "owner", common.Owner, "session", ownID)
@@ -44,6 +47,43 @@ func (h *host) chooseSession(c *conn, isClean bool) {
 	case !hasWaitingMessages(common) && (own != nil || h.byID[ownID] != nil):
 		c.clientID = ownID
 	}
+}
+
+// separateID returns the ID of the separate session that a connection's user has, or would get.
+func (h *host) separateID(c *conn) string {
+	login := c.link.Login().User
+	for _, s := range h.registry().SeparateSessions(c.clientID) {
+		if h.hasUsed(login, s) && !s.IsBlank() {
+			return s.ClientID
+		}
+	}
+	id := c.clientID + mqttlog.UserMark + cmp.Or(h.nameOf(login), login)
+	// An earlier user of that name may have left its session to an heir.
+	for s := h.registry().Session(id); s != nil && !h.hasUsed(login, s) && !h.isOrphan(s); s = h.registry().Session(id) {
+		id += "+"
+	}
+	return id
+}
+
+// findOrphan returns a separate session that a connection inherits from a user that is gone, as after a change of its name, or nil.
+func (h *host) findOrphan(c *conn) *machine.MQTTSession {
+	for _, s := range h.registry().SeparateSessions(c.clientID) {
+		if h.isOrphan(s) && h.isHeir(c, s) {
+			return s
+		}
+	}
+	return nil
+}
+
+// isOrphan reports whether the owner and the last user of a session are gone.
+func (h *host) isOrphan(s *machine.MQTTSession) bool {
+	users := h.users()
+	return users != nil && users.Lacks(s.Owner) && users.Lacks(s.User)
+}
+
+// isHeir reports whether a connection may continue a session, and would get anything from it. The session may be nil.
+func (h *host) isHeir(c *conn, s *machine.MQTTSession) bool {
+	return s != nil && !h.isStranger(c, s) && (hasWaitingMessages(s) || len(h.readableSubscriptions(c, s)) > 0)
 }
 
 // isStranger reports whether a connection must leave the session of another user alone. The session may be nil.

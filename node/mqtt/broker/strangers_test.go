@@ -334,3 +334,34 @@ func TestOnlyAUserWhoMayPublishADelayedWillCancelsIt(t *testing.T) {
 		watcher.expect(want)
 	}
 }
+
+func TestARenamedUserContinuesItsSeparateSession(t *testing.T) {
+	r := withWaitingMessage(t, testUsers{}, "old", "t/a")
+	publisher := r.connect("p", nil)
+	publish := func(payload string) {
+		r.forbidden = ""
+		publisher.send(publishPacket("news", payload, 1, nil))
+	}
+	visit := func(user, forbidden, want string) {
+		t.Helper()
+		r.user, r.forbidden = user, forbidden
+		c := r.connect("c", expiresAfter(60))
+		for _, p := range c.received {
+			c.send(packet.Packet{Type: packet.PubAck, ID: p.ID})
+		}
+		c.expect(want)
+		c.leave()
+	}
+	r.user, r.forbidden = "bob", "t.a"
+	r.connect("c", expiresAfter(60)).listen("news", 1).leave()
+	publish("2")
+	visit("robert", "t.a", "") // bob can still return
+	r.reloadUsers(testUsers{deleted: "bob"})
+	visit("heir of the common session", "", "t/a=1")
+	visit("robert", "t.a", "news=2")
+	publish("3")
+	visit("carol", "t.a", "")
+	r.reloadUsers(testUsers{})
+	visit("bob", "t.a", "") // a new user with the old name
+	visit("robert", "t.a", "news=3")
+}

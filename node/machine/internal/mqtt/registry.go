@@ -26,7 +26,8 @@ type Registry struct {
 	Closed                      ClosedGateways
 	Tally                       Tally
 
-	sessions  map[string]*Session // by client ID
+	sessions  map[string]*Session   // by client ID
+	separate  map[string][]*Session // the sessions of strangers, by mqttlog.PresentedID
 	connected map[mqttlog.Connection]*Session
 	hosts     map[uint64]int // counts the connected sessions
 	groups    map[uint64]*Group
@@ -61,7 +62,7 @@ func (all *Accounts) newRegistry(account string, serial uint64) *Registry {
 	r := &Registry{
 		saved: saved{serial: serial}, all: all, Account: account,
 		sessions: map[string]*Session{}, connected: map[mqttlog.Connection]*Session{},
-		hosts: map[uint64]int{}, groups: map[uint64]*Group{},
+		hosts: map[uint64]int{}, groups: map[uint64]*Group{}, separate: map[string][]*Session{},
 	}
 	all.byName[account] = r
 	return r

@@ -89,7 +89,7 @@ func (reader *mqttReader) steps(m *machine.Machine) iter.Seq[struct{}] {
 			}
 			for s := range r.EachSession() {
 				readSession(found, s, at)
-				readStranger(found, s, at)
+				readLeftQueue(found, s, at)
 				rankAbsence(found, s, at)
 				if !goesOn() {
 					return
@@ -118,23 +118,26 @@ func readSession(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	}
 }
 
-// readStranger notes the messages that wait in one of two sessions of a client ID, if s is that of a stranger.
-func readStranger(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
+// readLeftQueue notes the messages that wait in s, if its device may have gone on with another session of its client ID.
+func readLeftQueue(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	clientID := mqttlog.PresentedID(s.ClientID)
-	common := s.Registry().Session(clientID)
-	if clientID == s.ClientID || common == nil {
+	separate := s.Registry().SeparateSessions(clientID)
+	if len(separate) == 0 || s.Connected || s.Backlog() == 0 {
 		return
 	}
-	note := func(left, other *machine.MQTTSession) {
-		client := findings.MQTTClient{Account: found.Account, Client: other.ClientID, User: other.User}
-		found.LeftBehind = append(found.LeftBehind, findings.MQTTLeftQueue{MQTTQueue: absentQueue(left, left.Backlog(), at), Other: client})
+	replaces := func(other *machine.MQTTSession) bool {
+		switch {
+		case other == nil || other == s:
+			return false
+		case mqttlog.IsSeparate(s.ClientID): // as after a time with release 1.1, or a second change of the user
+			return other.Connected || other.Since > s.Since
+		}
+		return other.User != s.User || !other.IsBlank()
 	}
-	isAwaited := func(s *machine.MQTTSession) bool { return !s.Connected && s.Backlog() > 0 }
-	switch {
-	case isAwaited(s) && (common.Connected || common.Since > s.Since): // as after a time with release 1.1
-		note(s, common)
-	case isAwaited(common) && (common.User != s.User || !s.IsBlank()):
-		note(common, s)
+	others := append([]*machine.MQTTSession{s.Registry().Session(clientID)}, separate...)
+	if i := slices.IndexFunc(others, replaces); i >= 0 {
+		other := findings.MQTTClient{Account: found.Account, Client: others[i].ClientID, User: others[i].User}
+		found.LeftBehind = append(found.LeftBehind, findings.MQTTLeftQueue{MQTTQueue: absentQueue(s, s.Backlog(), at), Other: other})
 	}
 }
 
