@@ -68,23 +68,21 @@ func TestAnAbsentWorkerWithQoS2IsNamed(t *testing.T) {
 	s.awaitNoFinding()
 }
 
-func TestMessagesThatANewUserLeavesBehindAreNamedUntilItMayReadThem(t *testing.T) {
+func TestTheRemedyForMessagesThatANewUserLeavesBehindKeepsItsSubscriptions(t *testing.T) {
 	t.Parallel()
-	const users = "authorization { users: [{user: old, password: p}, {user: new, password: p, permissions: {subscribe: {deny: %s}}}] }\n"
-	s := startLoneDeviceSite(t, fmt.Sprintf(users, "t.cmd"))
+	s := startLoneDeviceSite(t, "authorization { users: [{user: old, password: p}, {user: new, password: p, permissions: {subscribe: {deny: t.cmd}}}] }\n")
 	valve := mqttclient.Options{ID: "valve", Persistent: true}
 	s.connect("old", valve).Subscribes(1, "t/#").Leaves()
-	s.connect("old", mqttclient.Options{ID: "plant"}).Publishes(1, "t/cmd", "open")
-	s.connect("new", valve).Leaves()
-	s.awaitOnly("mqtt_left_messages", `"valve"`, `"valve$user:new"`, "1 waiting message")
-	s.Description.Include = fmt.Sprintf(users, "t.secret")
-	s.cluster.Configure()
-	if err := s.Reload(); err != nil {
-		t.Fatal(err)
-	}
-	s.run(0, strings.Fields("sessions delete valve$user:new --yes"), "the session is deleted")
-	s.connect("new", valve).Gets("t/cmd open")
+	plant := s.connect("old", mqttclient.Options{ID: "plant"})
+	plant.Publishes(1, "t/cmd", "open")
+	s.connect("new", valve).Subscribes(1, "news").Leaves()
+	remedy := s.awaitOnly("mqtt_left_messages", `"valve"`, `"valve$user:new"`, "1 waiting message")
+	equal(t, "the remedy names the user", strings.Contains(remedy, `connect it once as the user "old"`), true)
+	s.connect("old", valve).Gets("t/cmd open")
 	s.awaitNoFinding()
+	moved := s.connect("new", valve)
+	plant.Publishes(1, "news", "1")
+	moved.Gets("news 1")
 }
 
 func TestBothSessionsOfAMovedDeviceAreNamedWhileTheyQueueForNobody(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"holdfast/internal/mqtt/mqttlog"
@@ -14,6 +13,7 @@ import (
 // stranger, who may be the same device.
 type MQTTLeftQueue struct {
 	MQTTQueue
+	Owner string // the user whose messages wait
 	Other MQTTClient
 }
 
@@ -29,10 +29,10 @@ func (m *MQTT) leftBehindFinding() Finding {
 	}
 	f.Remedy = "if two devices have that ID, give each its own; one device needs only one session" +
 		m.howToDelete(&first.MQTTClient) + "; to give these messages to the device, "
-	if strings.Contains(first.Client, mqttlog.UserMark) {
-		f.Remedy += "reconnect it with the user that the session names, at a member of this release"
+	if mqttlog.IsSeparate(first.Other.Client) && first.Other.User == first.Owner { // that user gets its separate session
+		f.Remedy += "delete its other session while that is empty, reconnect it, and make it subscribe again"
 	} else {
-		f.Remedy += "let its present user read them, delete its other session while that is empty, and reconnect it"
+		f.Remedy += fmt.Sprintf("connect it once as the user %.100q, at a member of this release; add that user again if it is gone", first.Owner)
 	}
 	return f
 }

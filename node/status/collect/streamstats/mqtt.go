@@ -137,7 +137,8 @@ func readLeftQueue(found *findings.MQTT, s *machine.MQTTSession, at Moment) {
 	others := append([]*machine.MQTTSession{s.Registry().Session(clientID)}, separate...)
 	if i := slices.IndexFunc(others, replaces); i >= 0 {
 		other := findings.MQTTClient{Account: found.Account, Client: others[i].ClientID, User: others[i].User}
-		found.LeftBehind = append(found.LeftBehind, findings.MQTTLeftQueue{MQTTQueue: absentQueue(s, s.Backlog(), at), Other: other})
+		left := findings.MQTTLeftQueue{MQTTQueue: absentQueue(s, s.Backlog(), at), Owner: cmp.Or(s.Owner, s.User), Other: other}
+		found.LeftBehind = append(found.LeftBehind, left)
 	}
 }
 
