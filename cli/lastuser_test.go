@@ -2,9 +2,12 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -73,7 +76,7 @@ func TestTheLastUserGoesOnlyWithConsent(t *testing.T) {
 			e.start()
 			equal(t, "a stranger after a start", e.admits(), false)
 			e.awaitLockAlarm(true)
-			expect(t, "health -c "+e.file, exitFailed, "admits nobody")
+			expect(t, "health -c "+e.file, exitFailed, "has locked some ports")
 			e.refuses(lastUserGone)
 
 			e.write("nats.conf", files.with)
@@ -148,6 +151,73 @@ func TestTheUsersOfMosquittoGoOnlyWithConsent(t *testing.T) {
 	e.start()
 	equal(t, "a stranger", e.admits(), false)
 	e.awaitLockAlarm(true)
+}
+
+// admitsDevice reports whether an anonymous MQTT client gets in at a port.
+func (e *edited) admitsDevice(port string) bool {
+	conn := sure(net.DialTimeout("tcp", "127.0.0.1:"+port, generous))
+	defer conn.Close()
+	sure(conn.Write([]byte("\x10\x0d\x00\x04MQTT\x04\x02\x00\x00\x00\x01d")))
+	connAck := make([]byte, 4)
+	sure(io.ReadFull(conn, connAck))
+	return connAck[3] == 0
+}
+
+func TestAListenerOfMosquittoLosesItsUsersOnlyWithConsent(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	e.listenAsMosquitto("")
+	_, guarded, _ := net.SplitHostPort(servers.Address(t))
+	_, public, _ := net.SplitHostPort(servers.Address(t))
+	without := fmt.Sprintf("per_listener_settings true\nlistener %s\nallow_anonymous true\nlistener %s\n", public, guarded)
+	with, gone := without+"password_file "+e.path("passwords")+"\n", "the users of mqtt.include are gone at port "+guarded
+	without += "allow_anonymous true\n"
+	e.configure("mqtt.include = 'mosquitto.conf'\nmqtt.open_nats = true\n")
+	e.write("mosquitto.conf", with)
+	e.start()
+	e.write("mosquitto.conf", without)
+	e.refuses(gone)
+	e.node.Shutdown()
+	expect(t, "check -c "+e.file, exitFailed, gone)
+	e.start()
+	e.restart()
+	equal(t, "a stranger after two starts", e.admitsDevice(guarded), false)
+	equal(t, "a stranger at the port that was always open", e.admitsDevice(public), true)
+	e.awaitLockAlarm(true)
+	e.write("mosquitto.conf", with)
+	e.accepts()
+	e.awaitLockAlarm(false)
+
+	e.write("mosquitto.conf", without)
+	e.restart()
+	expect(t, "reload --allow-loss -c "+e.file, 0)
+	equal(t, "a stranger after the consent", e.admitsDevice(guarded), true)
+	e.awaitLockAlarm(false)
+	e.restart()
+	equal(t, "a stranger after the consent and a start", e.admitsDevice(guarded), true)
+}
+
+func TestTheStoreAndTheRecordEachRememberTheUsers(t *testing.T) {
+	t.Parallel()
+	for _, losesRecord := range []bool{false, true} {
+		e := newEdited(t)
+		e.configure(everywhere)
+		e.write("nats.conf", oneUser)
+		e.start()
+		e.node.Shutdown()
+		cfg := sure(config.Load(e.file, config.Overrides{}))
+		lost := filepath.Join(cfg.Store, "logins")
+		if losesRecord {
+			lost = cfg.RecordFile()
+		}
+		if err := os.Remove(lost); err != nil {
+			t.Fatal(err)
+		}
+		e.write("nats.conf", "")
+		expect(t, "check -c "+e.file, exitFailed, lastUserGone)
+		e.start()
+		equal(t, "a stranger without "+lost, e.admits(), false)
+	}
 }
 
 func TestOpenNATSIsConsent(t *testing.T) {

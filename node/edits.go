@@ -44,8 +44,8 @@ func Compare(monitor string, cfg *config.Config) (refused HarmError, others []fo
 		if monitor == "" {
 			harms := append(impact.CheckDates(cfg.Name, proposal, time.Now()), impact.CheckAccess(cfg, proposal)...)
 			harms = append(harms, recorder.CheckStore(cfg, StoreKeys)...)
-			if !cfg.ForOtherMachine() && recorder.OpenOffline(cfg).HadUsers() {
-				harms = append(harms, impact.CheckLastUser(cfg.Name, proposal, proposal)...)
+			if !cfg.ForOtherMachine() {
+				harms = append(harms, impact.CheckLogins(cfg.Name, recorder.ReadLogins(cfg), proposal, proposal)...)
 			}
 			return impact.Verdict{Harms: append(harms, recorder.Check(cfg)...)}, nil
 		}

@@ -25,7 +25,7 @@ func (n *Node) openLinks() (err error) {
 		OnLoop: n.call, Member: n.environment.Member, Version: Version,
 		MaxUnreadBytes: buffers.UnreadNATS.Of(host.UsableMemory()),
 		RateLimits:     &n.rateLimits,
-		HadUsers:       n.record.Keeper.HadUsers(),
+		Logins:         n.record.Next.Logins(),
 		Logger:         n.logger,
 	})
 	return err

@@ -198,7 +198,7 @@ func (d *Dir) inspectWithout(found *inspection) error {
 		switch name {
 		case directory.LockName, directory.QuarantineName, directory.StageName, directory.SegmentPath(directory.StageName), directory.LostAndFoundName,
 			directory.CorruptName, directory.ResolverName, directory.LastBackupName, directory.WatchersName, directory.NoticesName,
-			directory.EventsName, directory.OutgrownName, directory.PointerName + fsys.TemporarySuffix:
+			directory.EventsName, directory.LoginsName, directory.OutgrownName, directory.PointerName + fsys.TemporarySuffix:
 		default:
 			return fmt.Errorf("%w: it contains %q and no store; use an empty directory", ErrForeign, name)
 		}

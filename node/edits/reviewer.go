@@ -45,13 +45,13 @@ type Observer interface {
 }
 
 // Record knows whether the next start would wait for its data, and says so in the status by itself.
-// It also remembers that the node has had users.
+// It also remembers that logins have protected the node's data.
 type Record interface {
 	Harms(next forecast.Storage) []forecast.Harm
 	AllowLoss(next *config.Config)
 	Reloaded(next *config.Config)
-	HadUsers() bool
-	SetHadUsers(bool)
+	Logins() forecast.Logins
+	SetLogins(forecast.Logins)
 }
 
 // Options are what a Reviewer needs.
@@ -171,9 +171,13 @@ func (r *Reviewer) allow() (*config.Config, error) {
 		return nil, err
 	}
 	r.judge.Allow(verdict.Harms)
-	if r.judge.Opens(proposal) { // at once, because some edits need a restart, and their reload fails
-		r.options.Record.SetHadUsers(false)
+	// The consent counts at once, because some edits need a restart, and their reload fails.
+	logins := r.options.Record.Logins()
+	logins.HadUsers = logins.HadUsers && !r.judge.Opens(proposal)
+	if listeners := proposal.Entrances.Guard.Listeners; logins.Listeners.OpenedBy(listeners) != nil {
+		logins.Listeners = listeners
 	}
+	r.options.Record.SetLogins(logins)
 	return next, nil
 }
 
@@ -214,9 +218,14 @@ func (r *Reviewer) Prepare(next *config.Config) (reload.Change, error) {
 func (r *Reviewer) Started() { r.noteUsers(r.started) }
 
 func (r *Reviewer) noteUsers(applied *impact.Proposal) {
-	if guard := applied.Entrances.Guard; guard.HasUsers || guard.IsOpenOnPurpose {
-		r.options.Record.SetHadUsers(guard.HasUsers)
+	guard, logins := applied.Entrances.Guard, r.options.Record.Logins()
+	if guard.HasUsers || guard.IsOpenOnPurpose {
+		logins.HadUsers = guard.HasUsers
 	}
+	if isLocked := logins.Listeners.OpenedBy(guard.Listeners) != nil; !isLocked {
+		logins.Listeners = logins.Listeners.With(guard.Listeners)
+	}
+	r.options.Record.SetLogins(logins)
 }
 
 func (r *Reviewer) publishBoot() { r.options.Observer.SetBoot(r.judge.NextBoot()) }

@@ -66,7 +66,7 @@ func (r *Reviewer) running(ctx context.Context, proposal *impact.Proposal) (impa
 	running.StoreBytes = r.options.Board.Status().StoreBytes
 	running.DataBytes = min(running.DataBytes, running.StoreBytes) // the files may be compressed
 	running.Peers = r.peers()
-	running.HadUsers = r.options.Record.HadUsers()
+	running.Logins = r.options.Record.Logins()
 	return running, nil
 }
 

@@ -70,7 +70,7 @@ var nodeLayers = map[string]layer{
 	}},
 	"node/process/reload": {imports: []string{"node/config", "internal/host"}},
 
-	"node/recovery/record":          {imports: []string{"internal/host/atomicfile", "internal/host/mounts", "mesh", "protocol"}},
+	"node/recovery/record":          {imports: []string{"internal/forecast", "internal/host/atomicfile", "internal/host/mounts", "mesh", "protocol"}},
 	"node/recovery/archive":         {imports: []string{"node/recovery/record", "internal/host/atomicfile", "internal/host/mounts", "internal/feature", "mesh", "node/config", "node/machine", "node/recovery/archive/objects", "node/recovery/backup", "protocol", "wal"}},
 	"node/recovery/archive/objects": {imports: []string{"internal/host/usertext", "internal/host/atomicfile"}},
 	"node/recovery/backup":          {imports: []string{"internal/host/usertext", "internal/host/atomicfile", "node/machine", "protocol", "wal"}},
@@ -78,7 +78,7 @@ var nodeLayers = map[string]layer{
 	"node/status/collect/peerreport": {imports: []string{
 		"node/status/silence", "internal/mqtt/bridge",
 		"internal/forecast", "internal/mqtt/mqttlog", "node/recovery/archive", "node/status/collect/workmeter", "node/status/findings", "node/status/nodestatus", "protocol"}},
-	"node/recovery/recorder": {imports: []string{"internal/forecast", "internal/host/mounts", "mesh", "node/config", "node/machine",
+	"node/recovery/recorder": {imports: []string{"internal/forecast", "internal/host/atomicfile", "internal/host/mounts", "mesh", "node/config", "node/machine",
 		"node/member", "node/recovery/archive", "node/recovery/backup", "node/recovery/record", "protocol", "replication", "wal"}},
 	"node/status/collect/statusbuilder": {imports: []string{
 		"node/status/silence", "internal/mqtt/bridge", "internal/sites/silentsite", "node/stan",

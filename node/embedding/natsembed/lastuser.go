@@ -2,19 +2,23 @@ package natsembed
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/forecast"
 	"holdfast/internal/health"
 	"holdfast/internal/mosquitto/access"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
+	"holdfast/node/mqtt/mqttport"
 )
 
 // The rule: a node that has had users opens no port to the network, until its operator consents. The server admits everybody
 // while it has no user. So a reload refuses such files (package impact), and a start admits nobody.
+// The listeners of mosquitto.conf have their own users, so the rule holds for each of them by itself.
 
 // standInUser stands in for the users that are gone. Nobody can log in with it.
 const standInUser = "(no user left)"
@@ -29,13 +33,15 @@ type Guard struct {
 	IsOpenOnPurpose bool `json:",omitempty"`
 	// Ports names the ports beyond loopback that have no other protection than the server's users.
 	Ports []string `json:",omitempty"`
+	// Listeners are those of mosquitto.conf.
+	Listeners forecast.Listeners `json:",omitempty"`
 }
 
 // guard follows all that adds users and ports to the options.
 func (in *included) guard(cfg *config.Config) Guard {
 	opts := in.options
 	isOpen := !hasLogins(opts) || in.admitsBesideSystemAccount()
-	var g Guard
+	g := Guard{Listeners: describeListeners(in.mosquitto)}
 	var hasOwnUsers bool
 	host, number, _ := splitAddress(cfg.NATS.Listen) // config.Load has checked it
 	for _, port := range networkPorts(opts, host, number, in.plainMQTT) {
@@ -85,6 +91,56 @@ func demandsLogin(l *access.Listener) bool {
 
 func isOpenToNetwork(l *access.Listener) bool {
 	return l.AllowsAnonymous && !l.ACLFile.IsSet() && !l.TLS.RequiresCertificate && !transport.Loopback(l.Address())
+}
+
+// hasUsers also counts a listener with guests, if an ACL tells them from its users.
+func hasUsers(l *access.Listener) bool {
+	return demandsLogin(l) || (l.PasswordFile.IsSet() && l.ACLFile.IsSet())
+}
+
+// isUnprotected reports whether anybody on the network gets the rights of any user. Without passwords, an ACL believes each name.
+func isUnprotected(l *access.Listener) bool {
+	return l.AllowsAnonymous && !hasUsers(l) && !transport.Loopback(l.Address())
+}
+
+// describeListeners takes files that may be nil. A port is open if one of its listeners is.
+func describeListeners(files *mqttport.Files) forecast.Listeners {
+	if files == nil {
+		return nil
+	}
+	ports := forecast.Listeners{}
+	for _, l := range files.Listeners {
+		if _, isKnown := ports[l.Port]; isUnprotected(l) || (hasUsers(l) && !isKnown) {
+			ports[l.Port] = hasUsers(l)
+		}
+	}
+	return ports
+}
+
+// lockListeners is for a start. The first reload that succeeds replaces the files, and so ends the lock.
+func (in *included) lockListeners(had forecast.Listeners, logger *slog.Logger) {
+	ports := had.OpenedBy(describeListeners(in.mosquitto))
+	if ports == nil {
+		return
+	}
+	for _, l := range in.mosquitto.Listeners {
+		if isUnprotected(l) && slices.Contains(ports, l.Port) {
+			l.AllowsAnonymous = false
+		}
+	}
+	in.mosquitto.LockedPorts = ports
+	for _, alarm := range listenerAlarms(in.mosquitto) {
+		logger.Warn(alarm.Text)
+	}
+}
+
+func listenerAlarms(files *mqttport.Files) (alarms []health.Problem) {
+	const text = "the users of mqtt.include are gone at port %d, so it refuses anonymous clients; restore password_file and " +
+		"`allow_anonymous false` and reload, or run `holdfast reload --allow-loss` to admit everybody"
+	for _, port := range files.LockedPorts {
+		alarms = append(alarms, health.Problems(health.Alarm, health.NoUsers, fmt.Sprintf(text, port))...)
+	}
+	return alarms
 }
 
 // admitsBesideSystemAccount reports whether the server admits clients without a login, because it has only the system account.

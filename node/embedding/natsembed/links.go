@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/forecast"
 	"holdfast/internal/natsfile"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
@@ -44,8 +45,8 @@ type Options struct {
 	ServeDevices, WakeLoop func()
 	// RateLimits apply to the clients of this node. Nil stands for none.
 	RateLimits *ratelimit.Limits
-	// HadUsers makes the server admit nobody if its files would admit everybody on the network.
-	HadUsers bool
+	// Logins have protected the data. The ports that the files would open to the network instead stay closed.
+	Logins forecast.Logins
 	// Version is that of the program.
 	Version string
 	// MaxUnreadBytes is bus.Options.MaxUnread for each link.
@@ -94,9 +95,10 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	if err != nil {
 		return nil, err
 	}
-	if opts.HadUsers {
+	if opts.Logins.HadUsers {
 		in.lockIfOpen(cfg)
 	}
+	in.lockListeners(opts.Logins.Listeners, opts.Logger)
 	if ignored := in.ignored(cfg); len(ignored) > 0 {
 		opts.Logger.Info("ignoring settings in nats.include: the node's own configuration sets the listen addresses, logging, storage and cluster", "settings", ignored)
 	}

@@ -141,6 +141,7 @@ func withMosquitto(ofServer *InForce, files *mqttport.Files) *InForce {
 	}
 	all := *ofServer
 	all.Accounts.Full = digest([]any{all.Accounts.Full, files.Digest})
+	all.Warnings = slices.Concat(all.Warnings, listenerAlarms(files))
 	all.MQTT = maps.Clone(all.MQTT)
 	maps.Copy(all.MQTT, files.Shared)
 	all.MQTT["mqtt.account"] = files.Account

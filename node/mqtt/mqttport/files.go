@@ -13,6 +13,8 @@ type Files struct {
 	Account string // as the server knows it
 	// Internal has the prefixes of further subjects that are out of the devices' reach.
 	Internal []string
+	// LockedPorts refuse anonymous clients against the files, because they have lost their users.
+	LockedPorts []int
 }
 
 // at returns the rules of a socket, or nil. f may be nil.

@@ -31,7 +31,7 @@ type Running struct {
 	Mesh        *tls.Config // nil without [cluster.tls]
 	Connections []natsembed.Connection
 	HasUplink   bool
-	HadUsers    bool            // by the member's record
+	Logins      forecast.Logins // that have protected the data
 	Sites       []fleet.Site    // as a hub's last reports show them
 	Streams     forecast.Report // for the proposal's definitions and accounts
 	// IsStoreInPlace is true if the store's path leads to the files that the node has open.

@@ -9,10 +9,10 @@ import (
 
 // harmsOfOpening stops an edit that admits everybody to data that logins have protected.
 func (c *comparison) harmsOfOpening() []forecast.Harm {
-	if c.HadUsers || c.applied.Entrances.Guard.HasUsers {
-		if harms := CheckLastUser(c.member, c.started, c.next); harms != nil {
-			return harms
-		}
+	had := c.Logins
+	had.HadUsers = had.HadUsers || c.applied.Entrances.Guard.HasUsers
+	if harms := CheckLogins(c.member, had, c.started, c.next); harms != nil {
+		return harms
 	}
 	_, wasOpen := c.applied.Entrances.Logins[""]
 	_, isOpen := c.next.Entrances.Logins[""]
@@ -23,8 +23,21 @@ func (c *comparison) harmsOfOpening() []forecast.Harm {
 	return []forecast.Harm{c.harm(forecast.CutsOffClients, text)}
 }
 
-// CheckLastUser is for a member that has had users. The ports of its start count too, because they stay open until a restart.
-func CheckLastUser(member string, started, next *Proposal) []forecast.Harm {
+// CheckLogins returns the harms of files that lack the logins which a member has had.
+func CheckLogins(member string, had forecast.Logins, started, next *Proposal) (harms []forecast.Harm) {
+	if had.HadUsers {
+		harms = checkLastUser(member, started, next)
+	}
+	const text = "%s: the users of mqtt.include are gone at port %d, so a reload would admit everybody there, and a start would " +
+		"refuse anonymous clients; restore password_file and `allow_anonymous false`"
+	for _, port := range had.Listeners.OpenedBy(next.Entrances.Guard.Listeners) {
+		harms = append(harms, forecast.NewHarm(forecast.CutsOffClients, text, member, port))
+	}
+	return harms
+}
+
+// checkLastUser is for a member that has had users. The ports of its start count too, because they stay open until a restart.
+func checkLastUser(member string, started, next *Proposal) []forecast.Harm {
 	ports := slices.Concat(started.Entrances.Guard.Ports, next.Entrances.Guard.Ports)
 	if !next.Entrances.Guard.LacksUsers || len(ports) == 0 {
 		return nil
@@ -35,4 +48,4 @@ func CheckLastUser(member string, started, next *Proposal) []forecast.Harm {
 }
 
 // Opens reports whether a proposal takes the last user away from ports beyond loopback.
-func (j *Judge) Opens(next *Proposal) bool { return CheckLastUser(j.member, j.started, next) != nil }
+func (j *Judge) Opens(next *Proposal) bool { return checkLastUser(j.member, j.started, next) != nil }

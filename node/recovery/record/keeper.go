@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"holdfast/internal/forecast"
 	"holdfast/internal/host/mounts"
 	"holdfast/mesh"
 	"holdfast/protocol"
@@ -235,11 +236,11 @@ func (k *Keeper) Refutes(stop mesh.Position) (refutes bool) {
 	return refutes
 }
 
-// HadUsers returns Record.HadUsers.
-func (k *Keeper) HadUsers() (had bool) {
-	k.locked(func(r *Record) { had = r.HadUsers })
-	return had
+// Logins returns Record.Logins.
+func (k *Keeper) Logins() (logins forecast.Logins) {
+	k.locked(func(r *Record) { logins = r.Logins })
+	return logins
 }
 
-// SetHadUsers sets it.
-func (k *Keeper) SetHadUsers(had bool) { k.locked(func(r *Record) { r.HadUsers = had }) }
+// SetLogins sets it.
+func (k *Keeper) SetLogins(logins forecast.Logins) { k.locked(func(r *Record) { r.Logins = logins }) }

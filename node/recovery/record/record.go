@@ -3,6 +3,7 @@ package record
 import (
 	"slices"
 
+	"holdfast/internal/forecast"
 	"holdfast/mesh"
 	"holdfast/protocol"
 )
@@ -39,8 +40,8 @@ type Record struct {
 	Accepted Paths `json:"accepted,omitzero"`
 	// AllowsOlder says that an operator has run `holdfast found --older`, and that the member has not served since.
 	AllowsOlder bool `json:"allows_older,omitempty"`
-	// HadUsers says that the member has run with users, and that no operator has consented to their removal since.
-	HadUsers bool `json:"had_users,omitempty"`
+	// Logins is a copy of the file in the store's directory, for a member that loses that directory.
+	Logins forecast.Logins `json:"logins,omitzero"`
 
 	Store   Place `json:"store,omitzero"`
 	Archive Place `json:"archive,omitzero"`

@@ -30,6 +30,10 @@ type NextStart struct {
 	keeper   *record.Keeper
 	peers    Peers
 	isUnused func() bool
+	logger   *slog.Logger
+
+	logins       atomic.Pointer[forecast.Logins]
+	savingLogins sync.Mutex
 
 	warning    atomic.Value                 // a string
 	unlisted   atomic.Value                 // a string

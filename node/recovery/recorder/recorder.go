@@ -51,7 +51,8 @@ type Recorder struct {
 // Open reads the record. The store's directory must exist, and the member must not run yet.
 func Open(cfg *config.Config, peers Peers, logger *slog.Logger) *Recorder {
 	r := &Recorder{Keeper: record.Open(optionsOf(cfg, logger))}
-	r.Next = &NextStart{config: cfg, keeper: r.Keeper, peers: peers, isUnused: r.isUnused.Load}
+	r.Next = &NextStart{config: cfg, keeper: r.Keeper, peers: peers, isUnused: r.isUnused.Load, logger: logger}
+	r.Next.logins.Store(new(readLogins(cfg, r.Keeper)))
 	r.consent = &consent{LocalArchive: noArchive{}, keeper: r.Keeper, store: cfg.Store, next: r.Next}
 	r.consent.noteStore()
 	within(startTimeout, r.Keeper.Begin)

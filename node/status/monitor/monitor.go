@@ -97,7 +97,7 @@ func (m *Monitor) serveHealth(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if slices.ContainsFunc(status.Problems, func(p health.Problem) bool { return p.Kind == health.NoUsers }) {
-		http.Error(w, "not serving: the node has lost its last user, and admits nobody; `holdfast status` has the remedy", http.StatusServiceUnavailable)
+		http.Error(w, "not serving: the node has lost its users, and has locked some ports; `holdfast status` names them, and the remedy", http.StatusServiceUnavailable)
 		return
 	}
 	fmt.Fprintln(w, "ok")

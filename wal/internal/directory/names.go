@@ -22,6 +22,7 @@ const (
 	LostAndFoundName = "lost+found"  // belongs to the file system, if the directory is a mount point
 	ResolverName     = "jwt"         // belongs to the NATS server, if its resolver has the directory that nsc suggests
 	LastBackupName   = "last-backup" // belongs to the node, which notes the time of the cluster's last backup in it
+	LoginsName       = "logins"      // belongs to the node, which notes in it that logins have protected the data
 	NoticesName      = "notices"     // belongs to the node, which counts in it for how long the losses of its archive have shown
 	WatchersName     = "watchers"    // belongs to the node, which lists its watchers in it between a stop and a start
 	OutgrownName     = "outgrown"    // only release 1.1 writes and reads it; it stays for the way back
