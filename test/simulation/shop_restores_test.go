@@ -335,6 +335,32 @@ func TestARestoredShopRepeatsNoCommand(t *testing.T) {
 	}
 }
 
+// The hub's source remembers only the history that it has copied last.
+func TestAHubRepeatsReadingsAfterAShopsDrillUnlessTheLineWasDown(t *testing.T) {
+	t.Parallel()
+	for isDown, want := range map[bool]string{true: "r1 r2 r3", false: "r1 r2 drill r1 r2 r3"} {
+		t.Run(fmt.Sprint("down ", isDown), func(t *testing.T) {
+			defer reportViolation(t)
+			s := newShop(t, 0, 1, nil)
+			collected := func(want string) {
+				s.await(func() string { return differs("the hub", s.hub.texts("ALL"), want) })
+			}
+			s.read("r1")
+			s.site.backUp()
+			s.read("r2")
+			collected("r1 r2")
+			s.setDown(isDown)
+			undo := s.site.beginDrill()
+			s.read("drill")
+			s.pass(40 * second)
+			undo()
+			s.setDown(false)
+			s.read("r3")
+			collected(want)
+		})
+	}
+}
+
 // forAnotherShop is a command that the filter of the shop leaves out.
 const forAnotherShop = "south"
 

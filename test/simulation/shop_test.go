@@ -55,6 +55,10 @@ func newShop(t *testing.T, seed uint64, members int, prepare func(*sites)) *shop
 		}
 		atSite = append(atSite, declared(config.Name, "", encode(config)))
 	}
+	readings := sitelink.Copy{Direction: sitelink.ToHub, Site: "north", Stream: "READINGS"}
+	all := server.StreamConfig{Name: "ALL", Storage: server.FileStorage, Sources: []*server.StreamSource{readings.Source("site")}}
+	atSite = append(atSite, declared("READINGS", readings.Consumer().Name, encode(readings.Consumer())))
+	atHub = append(atHub, declared(all.Name, "", encode(all)))
 	s.site, s.hub = s.newCluster(2*seed, members, atSite), s.newCluster(2*seed+1, members, atHub)
 	s.site.far, s.hub.far = s.hub, s.site
 	if prepare != nil {
@@ -69,7 +73,13 @@ func newShop(t *testing.T, seed uint64, members int, prepare func(*sites)) *shop
 // because a member that is still joining a restored hub drops it.
 func (s *shop) store(subject, lines, payload string) {
 	s.stored++
-	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\n%s\r\n", s.stored, lines)
+	s.hub.store(subject, fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\n%s\r\n", s.stored, lines), payload)
+}
+
+// read has a shop with one member store a reading. It has no ID, by which the hub would drop a repeat.
+func (s *shop) read(text string) { s.site.store("readings", nil, text) }
+
+func (c *cluster) store(subject string, header []byte, payload string) {
 	isStored := false
 	for range 5 {
 		r := &request{subject: subject, header: header, payload: []byte(payload)}
@@ -78,12 +88,12 @@ func (s *shop) store(subject, lines, payload string) {
 			isStored = isStored || (m != nil && json.Unmarshal(m.payload, &ack) == nil && ack.Error == nil)
 			return true
 		}
-		s.hub.client.ask(r, second)
-		if s.runUntil(second, func() bool { return isStored }) {
+		c.client.ask(r, second)
+		if c.sites.runUntil(second, func() bool { return isStored }) {
 			return
 		}
 	}
-	s.hub.fail("the hub does not store %s\n%s", payload, s.hub.standing())
+	c.fail("the cluster does not store %s\n%s", payload, c.standing())
 }
 
 func (s *shop) command(texts ...string) {
