@@ -10,8 +10,8 @@ import (
 )
 
 // The rule: after a restore of an invited site, its MQTT clients get only the commands that the hub does not know to have reached
-// the site. If the hub cannot tell, they get only the commands from after the restore. A mirror that has stopped below
-// feature.RestoredMirrors gives them none of its backlog.
+// the site. If the hub cannot tell, they get only the commands from after its first start. A mirror that has stopped
+// below feature.RestoredMirrors gives them none of its backlog.
 //
 // The machine begins a hold in both cases. The leader notes the time, and asks the hub how far the site has ever come. That floor
 // is a sequence of one history. Each shift replaces it with the time, however much later the mirror meets the other history.
