@@ -3,6 +3,8 @@ package nodestatus
 import (
 	"fmt"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/internal/health"
 	"holdfast/internal/holder"
 	"holdfast/internal/sites/sitereport"
@@ -58,9 +60,13 @@ func (s *SourcesStatus) stalledWarning(stalled int) health.Problem {
 		"and whether a limit of the receiving stream refuses the messages", stalled, s.Count)
 	if len(s.Worst) > 0 {
 		worst := &s.Worst[0]
+		origin := fmt.Sprintf("%q", worst.Origin)
+		if domain := (&server.ExternalStream{ApiPrefix: worst.API}).Domain(); domain != "" { // a site's domain is its name
+			origin += fmt.Sprintf(" at %q", domain)
+		}
 		warning.LikelyCause = health.LikelyCause{
 			Account: worst.Account,
-			Text:    fmt.Sprintf("the copy of %q into %q in account %s is stalled: %q", worst.Origin, worst.Stream, worst.Account, worst.Stalled),
+			Text:    fmt.Sprintf("the copy of %s into %q in account %s is stalled: %q", origin, worst.Stream, worst.Account, worst.Stalled),
 		}
 	}
 	return warning

@@ -37,3 +37,11 @@ func TestAShortageIsBlamedOnlyOnARealShare(t *testing.T) {
 		}
 	}
 }
+
+func TestAStalledCopyNamesItsSite(t *testing.T) {
+	sum, _ := SumUpSources([]SourceStatus{{Account: "A", Stream: "ALL", Origin: "READINGS", API: "$JS.north.API", Stalled: "no contact"}})
+	const want = `the copy of "READINGS" at "north" into "ALL" in account A is stalled: "no contact"`
+	if got := sum.stalledWarning(1).LikelyCause.Text; got != want {
+		t.Errorf("the cause is %s, want %s", got, want)
+	}
+}
