@@ -65,7 +65,7 @@ func TestAnEmptyHubErasesNoBucketAndItsRestoreEndsTheStop(t *testing.T) {
 		s.want("a b", "a b")
 		s.await(func() string {
 			states := fmt.Sprint(s.site.leader().member.Sources())
-			if strings.Count(states, "the origin was recreated") != 2 {
+			if strings.Count(states, "a history that this mirror does not know") != 2 {
 				return "the states are " + states
 			}
 			return differs("the bucket", s.site.texts(bucket), "mode=eco light=on") + differs("the objects", s.site.texts(objects), "mode=eco light=on")

@@ -18,8 +18,10 @@ type Source struct {
 	Stalled string `json:"stalled,omitempty"`
 	// OfSilentSite is true for a stalled source whose origin is at a silent site. The status sets it.
 	OfSilentSite bool `json:"of_silent_site,omitempty"`
-	// Stopped is true for a mirror that is stalled because it has messages which its origin lacks.
+	// Stopped is true for a mirror that is stalled because it may have messages which its origin lacks.
 	Stopped bool `json:"stopped,omitempty"`
+	// UnknownHistory is true for a stopped bucket of an invited site, whose hub shares none of the histories that it has followed.
+	UnknownHistory bool `json:"unknown_history,omitempty"`
 	// Incomplete is true for a mirror that copies, but cannot keep all messages of its origin. Stalled then says why.
 	Incomplete bool `json:"incomplete,omitempty"`
 	// PassedOver counts the messages that a mirror has taken for old ones by their dates, after a restore of its origin. It is 0 a day later.

@@ -21,6 +21,8 @@ import (
 var (
 	errRecreated = errors.New("the origin was recreated; back up this mirror, then delete it and create it again")
 	errWentBack  = errors.New("the origin has lost messages; back up this mirror, then delete it and create it again")
+	// A second restore of one backup looks like an empty hub to a site that has joined after the first.
+	errUnknownHistory = errors.New("the hub has a history that this mirror does not know; to take the hub's contents, delete the mirror and run `holdfast reload`")
 )
 
 // mirrored returns the identity under which a mirror has copied, or "" if it can follow any origin.

@@ -120,7 +120,7 @@ func (f *fetcher) takeAnswer(header []byte, now int64) {
 	}
 	f.search = nil
 	if s.anchor == nil && f.isBucket() && f.stream.LastSeq() > 0 {
-		f.stopMirror(errRecreated)
+		f.stopMirror(errUnknownHistory)
 		f.retryRemote()
 		return
 	}

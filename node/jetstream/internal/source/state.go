@@ -19,6 +19,7 @@ func (fs *Set) States(list []frontend.Source) []frontend.Source {
 		switch {
 		case f.stopped != nil:
 			state.Stalled, state.Stopped = f.stopped.Error(), true
+			state.UnknownHistory = f.stopped == errUnknownHistory
 		case f.refused > 1: // a single refusal also follows a change of the leader
 			state.Stalled = "the stream refuses the messages"
 		case f.remote == nil && info.Active < 0:

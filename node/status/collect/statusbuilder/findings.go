@@ -158,7 +158,7 @@ func (o *Observer) limitedClients() (all []findings.LimitedClient) {
 func stoppedMirrors(sources []nodestatus.SourceStatus) (stopped []findings.Mirror) {
 	for _, s := range sources {
 		if s.Stopped {
-			stopped = append(stopped, findings.Mirror{Account: s.Account, Stream: s.Stream, Origin: s.Origin})
+			stopped = append(stopped, findings.Mirror{Account: s.Account, Stream: s.Stream, Origin: s.Origin, UnknownHistory: s.UnknownHistory})
 		}
 	}
 	return stopped
