@@ -234,6 +234,34 @@ func TestAShopThatIsRestoredAgainWhileItCatchesUpRepeatsNothing(t *testing.T) {
 	})
 }
 
+func TestTheGapOfARestoredShopSaysWhichCommandsHadReachedIt(t *testing.T) {
+	eachShop(t, func(s *shop) {
+		s.site.backUp()
+		s.command("b", "c")
+		s.want("a b c", "a b c")
+		s.setDown(true)
+		limited := *s.hub.leader().member.Machine().Account("").Stream(commands).Config()
+		limited.MaxMsgs = 1
+		call(s.hub.client, "STREAM.UPDATE."+commands, limited, func(*any, bool) {})
+		s.pass(second)
+		s.command("away", "d")
+		s.site.restoreBackup(second)
+		s.setDown(false)
+		s.want("a d", "a b c d")
+		s.site.reboot(second)
+		s.pass(5 * second)
+		for _, end := range []*cluster{s.site, s.hub} {
+			var got []string
+			for _, g := range end.leader().member.Machine().JoinedGaps() {
+				got = append(got, fmt.Sprintf("%d-%d:%t", g.First, g.Last, g.Reached))
+			}
+			if fault := differs("an end", got, "2-3:true 4-4:false"); fault != "" {
+				s.t.Error(fault)
+			}
+		}
+	})
+}
+
 // interruptCatchUp connects the shop until it has lowered the ack floor of the hub's consumer. It reports whether that has happened.
 func (s *shop) interruptCatchUp() bool {
 	var highest uint64

@@ -18,3 +18,10 @@ func TestTheNewestGapsAreWarningsAndTheListHasAll(t *testing.T) {
 		t.Errorf("up to index %d, the list is:\n%s", list.Latest(), &list)
 	}
 }
+
+func TestNobodyIsToldToRepeatCommandsThatHadReachedASite(t *testing.T) {
+	s := Status{Gaps: []Gap{{Reached: true}}}
+	if text := s.GapWarnings()[0]; !strings.Contains(text, "had reached the site") || !strings.Contains(text, "do not publish them again") {
+		t.Errorf("the warning is %s", text)
+	}
+}

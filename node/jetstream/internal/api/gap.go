@@ -101,6 +101,15 @@ func (rc *receiver) lostBefore(c *machine.Consumer) (first, last uint64) {
 	return wire.JoinRanges(first, last, from, to)
 }
 
-func (a *Service) reportGap(rc *receiver, s *machine.Stream, first, last uint64) {
-	a.ReportGap(machine.Gap{Stream: s.Name(), AtOrigin: true, Peer: rc.name, Identity: rc.identity, First: first, Last: last})
+// reached returns the highest sequence that an invited site has acknowledged, or 0 for any other receiver.
+func reached(c *machine.Consumer) uint64 {
+	if !deliversToSite(c) {
+		return 0
+	}
+	return c.Confirmed()
+}
+
+func (a *Service) reportGap(rc *receiver, s *machine.Stream, first, last, reached uint64) {
+	gap := machine.Gap{Stream: s.Name(), AtOrigin: true, Peer: rc.name, Identity: rc.identity, First: first, Last: last}
+	a.ReportGapOfSite(gap, reached)
 }

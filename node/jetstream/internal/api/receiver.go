@@ -239,7 +239,7 @@ func (a *Service) grant(r *call, result *machine.Result) {
 	from, to = rc.lostBefore(c)
 	first, last = wire.JoinRanges(first, last, from, to)
 	if !rc.asksAgain(c) {
-		a.reportGap(rc, c.Stream(), first, last)
+		a.reportGap(rc, c.Stream(), first, last, reached(c))
 	}
 	if !rc.identifies {
 		return
@@ -251,8 +251,8 @@ func (a *Service) grant(r *call, result *machine.Result) {
 	if rc.holdfast || last > 0 {
 		header = wire.AppendPairLine(header, wire.Missing, first, last)
 	}
-	if deliversToSite(c) {
-		header = wire.AppendNumberLine(header, wire.Reached, c.Confirmed())
+	if seq := reached(c); seq > 0 {
+		header = wire.AppendNumberLine(header, wire.Reached, seq)
 	}
 	if rc.impliesStart {
 		header = wire.AppendNumberLine(header, wire.Skipped, countSkipped(c))

@@ -44,7 +44,7 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 	}
 	if !a.identify(rc, s, earlier) {
 		if config.Metadata["_nats.src.stream"] != "" && !rc.holdfast { // its next request will look like that of a new source
-			a.reportGap(rc, s, max(s.Config().FirstSeq, 1), wire.RemovedUpTo(s))
+			a.reportGap(rc, s, max(s.Config().FirstSeq, 1), wire.RemovedUpTo(s), 0)
 		}
 		return server.NewJSConsumerStreamIdentityMismatchError(s.Identity())
 	}

@@ -28,6 +28,18 @@ type GapSeries struct {
 // ReportGap logs a gap of this account and proposes it for the status, unless it is empty or known.
 func (e *Env) ReportGap(g machine.Gap) { e.ReportInSeries(&GapSeries{}, g) }
 
+// ReportGapOfSite is ReportGap for a copy that had acknowledged the sequences up to reached. That part becomes a gap of
+// its own, because nobody should publish it again. Reached is 0 unless the copy is the mirror of an invited site.
+func (e *Env) ReportGapOfSite(g machine.Gap, reached uint64) {
+	if g.First > 0 && g.First <= reached && e.Machine.ShiftsMirrors() {
+		known := g
+		known.Last, known.Reached = min(g.Last, reached), true
+		e.ReportGap(known)
+		g.First = known.Last + 1
+	}
+	e.ReportGap(g)
+}
+
 // ReportInSeries is ReportGap for the first gaps of a series. The later ones extend the last of these, without a log line.
 // The owner of the series must call ProposeGrowth from time to time.
 func (e *Env) ReportInSeries(series *GapSeries, g machine.Gap) {

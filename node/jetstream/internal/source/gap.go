@@ -28,7 +28,7 @@ func (f *fetcher) reportGap(header []byte, info *server.ConsumerInfo, wanted uin
 	case last == 0 && !sitelink.IsBucket(f.source.Name):
 		first, last = f.refusedSeq(), info.Delivered.Stream
 	}
-	f.set.ReportGap(f.gap(first, last))
+	f.set.ReportGapOfSite(f.gap(first, last), f.reachedIn(header))
 }
 
 // refusal is a message of the origin that the stream has refused. The fetcher knows that it passes the filters, which

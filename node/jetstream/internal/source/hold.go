@@ -43,10 +43,18 @@ func floorHeader() []byte {
 	return append(wire.AppendLine([]byte(wire.HeaderLine), server.JSStreamIdentity, ""), wire.CRLF...)
 }
 
-// takeFloor takes the response to that reset.
+// reachedIn returns the value of wire.Reached in a response of the site's hub, or 0.
+func (f *fetcher) reachedIn(header []byte) uint64 {
+	if !f.isInvitedMirror() {
+		return 0
+	}
+	seq, _ := wire.ParseNumber(natsheader.Value(header, wire.Reached))
+	return seq
+}
+
+// takeFloor takes the response to a reset with floorHeader.
 func (f *fetcher) takeFloor(header []byte, ackFloor uint64) {
-	reached, _ := wire.ParseNumber(natsheader.Value(header, wire.Reached))
-	floor, identity := max(ackFloor, reached), wire.IdentityIn(header)
+	floor, identity := max(ackFloor, f.reachedIn(header)), wire.IdentityIn(header)
 	isOtherHistory := identity != "" && f.identity != "" && identity != f.identity
 	if floor == 0 || isOtherHistory {
 		f.proposeHold(machine.HoldByTime, 0)

@@ -23,7 +23,15 @@ type Gap struct {
 	Peer        string
 	Identity    string // of the origin, because another history uses the same sequences
 	First, Last uint64
+	// Reached says that an invited site had acknowledged the range before it lost its state. It needs feature.RestoredMirrors.
+	Reached bool
 }
+
+// The flags of an encoded gap.
+const (
+	gapAtOrigin = 1
+	gapReached  = 2
+)
 
 // Bounded returns the gap with each text cut to 255 bytes of valid UTF-8.
 func (g Gap) Bounded() Gap {
@@ -35,14 +43,24 @@ func (g Gap) Bounded() Gap {
 
 // Append encodes the gap.
 func (g *Gap) Append(dst []byte) []byte {
-	dst = AppendFlag(fields(dst).texts(g.Account, g.Stream, g.Peer, g.Identity), g.AtOrigin)
+	flags := byte(0)
+	if g.AtOrigin {
+		flags |= gapAtOrigin
+	}
+	if g.Reached {
+		flags |= gapReached
+	}
+	dst = append(fields(dst).texts(g.Account, g.Stream, g.Peer, g.Identity), flags)
 	return binary.AppendUvarint(binary.AppendUvarint(dst, g.First), g.Last)
 }
 
 // ReadGap decodes the result of Append.
 func ReadGap(r *protocol.Reader) Gap {
 	text := func() string { return string(r.Bytes(r.Uvarint())) }
-	return Gap{Account: text(), Stream: text(), Peer: text(), Identity: text(), AtOrigin: r.Byte() == 1, First: r.Uvarint(), Last: r.Uvarint()}
+	g, flags := Gap{Account: text(), Stream: text(), Peer: text(), Identity: text()}, r.Byte()
+	g.AtOrigin, g.Reached = flags&gapAtOrigin != 0, flags&gapReached != 0
+	g.First, g.Last = r.Uvarint(), r.Uvarint()
+	return g
 }
 
 // NoteGap records a gap, whose texts are Bounded, until ClearLosses.

@@ -71,7 +71,7 @@ func addMQTTLosses(losses *nodestatus.Losses, m *member.Member) {
 func Gaps(m *member.Member) (gaps []nodestatus.Gap) {
 	for _, g := range m.Machine().JoinedGaps() {
 		gaps = append(gaps, nodestatus.Gap{
-			Index: g.Index, Account: g.Account, Stream: g.Stream, AtOrigin: g.AtOrigin, Peer: g.Peer,
+			Index: g.Index, Account: g.Account, Stream: g.Stream, AtOrigin: g.AtOrigin, Peer: g.Peer, Reached: g.Reached,
 			SequenceRange: nodestatus.SequenceRange{First: g.First, Last: g.Last},
 		})
 	}
