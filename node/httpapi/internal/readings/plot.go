@@ -86,10 +86,16 @@ func (all columns) add(c Column, width int64) {
 	all[c.From/width] = c
 }
 
+// line is a series that is being built.
+type line struct {
+	columns columns
+	rhythm  rhythm
+}
+
 // Plotter builds a Plot. The range of the times is not known in advance, so it doubles the width of its columns as needed.
 type Plotter struct {
 	fields  Fields
-	series  map[seriesName]columns
+	series  map[seriesName]*line
 	span    Span
 	width   int64 // of a column, in milliseconds
 	skipped int
@@ -97,7 +103,7 @@ type Plotter struct {
 
 // NewPlotter returns a Plotter with a line for each subject and field.
 func NewPlotter(fields Fields) *Plotter {
-	return &Plotter{fields: fields, series: map[seriesName]columns{}, span: Span{From: math.MaxInt64}, width: 1}
+	return &Plotter{fields: fields, series: map[seriesName]*line{}, span: Span{From: math.MaxInt64}, width: 1}
 }
 
 // Add takes the numbers of a row. Its only error is ErrTooManySeries.
@@ -118,10 +124,11 @@ func (p *Plotter) Add(row *Row) error {
 			if len(p.series) == MaxSeries {
 				return ErrTooManySeries
 			}
-			p.series[name] = columns{}
+			p.series[name] = &line{columns: columns{}}
 		}
 		p.cover(at)
-		p.series[name].add(Column{Span: Span{at, at}, Min: value, Max: value}, p.width)
+		p.series[name].rhythm.add(at)
+		p.series[name].columns.add(Column{Span: Span{at, at}, Min: value, Max: value}, p.width)
 	}
 	if !hasNumber {
 		p.skipped++
@@ -134,12 +141,12 @@ func (p *Plotter) cover(at int64) {
 	p.span = Span{min(p.span.From, at), max(p.span.To, at)}
 	for p.span.length()/p.width >= maxColumns {
 		p.width *= 2
-		for name, narrow := range p.series {
+		for _, l := range p.series {
 			wide := columns{}
-			for _, c := range narrow {
+			for _, c := range l.columns {
 				wide.add(c, p.width)
 			}
-			p.series[name] = wide
+			l.columns = wide
 		}
 	}
 }
@@ -150,9 +157,9 @@ func (p *Plotter) Plot(asked Span) Plot {
 	if len(p.series) > 0 {
 		plot.Span = Span{cmp.Or(asked.From, p.span.From), cmp.Or(asked.To, p.span.To)}
 	}
-	for name, all := range p.series {
-		sorted := slices.SortedFunc(maps.Values(all), func(a, b Column) int { return cmp.Compare(a.From, b.From) })
-		plot.Series = append(plot.Series, Series{name.subject, name.field, sorted, gapsOf(sorted, plot.Span)})
+	for name, l := range p.series {
+		sorted := slices.SortedFunc(maps.Values(l.columns), func(a, b Column) int { return cmp.Compare(a.From, b.From) })
+		plot.Series = append(plot.Series, Series{name.subject, name.field, sorted, gapsOf(sorted, plot.Span, l.rhythm.usualPause())})
 	}
 	slices.SortFunc(plot.Series, func(a, b Series) int {
 		return cmp.Or(cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Field, b.Field))
@@ -160,24 +167,13 @@ func (p *Plotter) Plot(asked Span) Plot {
 	return plot
 }
 
-// gapsOf returns the pauses that are much longer than usual, in order. The usual pause is the median of the longest
-// pause in or before each column. So it fits a sender that reports in bursts too.
-func gapsOf(sorted []Column, whole Span) []Span {
+// gapsOf returns the pauses that are much longer than usual, in order. Of those inside a column, it has the longest.
+func gapsOf(sorted []Column, whole Span, usualMillis float64) []Span {
 	var pauses []Span
-	var longest []int64
 	previous := whole.From
-	for i, c := range sorted {
-		before := Span{previous, c.From}
-		pauses, previous = append(pauses, before, c.pause), c.To
-		if i > 0 {
-			longest = append(longest, longer(before, c.pause).length())
-		}
+	for _, c := range sorted {
+		pauses, previous = append(pauses, Span{previous, c.From}, c.pause), c.To
 	}
 	pauses = append(pauses, Span{previous, whole.To})
-	var usual int64
-	if len(longest) > 0 {
-		slices.Sort(longest)
-		usual = longest[(len(longest)-1)/2]
-	}
-	return slices.DeleteFunc(pauses, func(pause Span) bool { return float64(pause.length()) <= gapFactor*float64(usual) })
+	return slices.DeleteFunc(pauses, func(pause Span) bool { return float64(pause.length()) <= gapFactor*usualMillis })
 }

@@ -1,4 +1,4 @@
-// Package readings turns stored messages into a spreadsheet (sheet.go) or a plot (plot.go). It takes one row at a time,
+// Package readings turns stored messages into a spreadsheet (sheet.go) or a plot (plot.go, rhythm.go). It takes one row at a time,
 // and its memory does not grow with their number. The caller selects the rows.
 package readings
 

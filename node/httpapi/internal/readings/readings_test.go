@@ -118,3 +118,50 @@ func TestPlotsKeepPeaksAndGaps(t *testing.T) {
 		}
 	}
 }
+
+func TestGapsDoNotDependOnTheLengthOfTheRange(t *testing.T) {
+	const day = 24 * time.Hour
+	// Each sender repeats its pauses. An outage of five hours follows the first round.
+	for name, c := range map[string]struct {
+		round   []time.Duration
+		longest time.Duration // of the pauses that are no gap
+	}{
+		"a break every 4 hours": {append(slices.Repeat([]time.Duration{5 * time.Minute}, 44), 20*time.Minute), 5 * time.Minute},
+		"off at night":          {append(slices.Repeat([]time.Duration{5 * time.Minute}, 96), 16*time.Hour), 5 * time.Minute},
+		"a burst every hour":    {append(slices.Repeat([]time.Duration{time.Second}, 50), time.Hour), time.Hour},
+		"three in one instant":  {[]time.Duration{0, 0, 10 * time.Minute}, 10 * time.Minute},
+	} {
+		for _, length := range []time.Duration{day, 7 * day, 30 * day, 90 * day} {
+			plotter, at := NewPlotter(nil), start
+			var want []Span
+			for i := 0; at.Sub(start) < length; i++ {
+				pause := c.round[i%len(c.round)]
+				if i == len(c.round)+len(c.round)/2 {
+					pause = 5 * time.Hour
+				}
+				if i > 0 && pause > c.longest {
+					want = append(want, Span{at.UnixMilli(), at.Add(pause).UnixMilli()})
+				}
+				at = at.Add(pause)
+				if err := plotter.Add(&Row{Arrival: at, Payload: []byte("1")}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := plotter.Plot(Span{}).Series[0].Gaps; !slices.Equal(got, want) {
+				t.Errorf("%s, for %v: %d gaps, want %d", name, length, len(got), len(want))
+			}
+		}
+	}
+}
+
+func TestAnOutageOfNearlyTheWholeRangeIsAGap(t *testing.T) {
+	plotter := NewPlotter(nil)
+	for _, minute := range []time.Duration{0, 1, 2, 3, 9000, 9001} {
+		if err := plotter.Add(&Row{Arrival: start.Add(minute * time.Minute), Payload: []byte("1")}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if gaps := plotter.Plot(Span{}).Series[0].Gaps; len(gaps) != 1 {
+		t.Errorf("the gaps are %v", gaps)
+	}
+}
