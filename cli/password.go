@@ -42,8 +42,14 @@ Each step takes effect with a deploy or a reload.`,
 }
 
 func (t *userTarget) beginPasswordChange(out io.Writer, table *site.UserTable) error {
-	password, err := table.BeginPasswordChange(func(password string) error {
-		if err := t.check(); err != nil || t.site == nil {
+	err := table.BeginPasswordChange(func(password string) error {
+		if err := t.check(); err != nil {
+			return err
+		}
+		logins := table.Logins()
+		added := fmt.Sprintf("added a password for user %s to %s\nlogin:        %s\npassword:     %s\n",
+			table.Name, strings.Join(table.Files, ", "), logins[len(logins)-1], password)
+		if err := printPasswords(out, added); err != nil || t.site == nil {
 			return err
 		}
 		// A table does not say whether its subjects were given as topics. So such a user gets a context only if it has one.
@@ -52,10 +58,6 @@ func (t *userTarget) beginPasswordChange(out io.Writer, table *site.UserTable) e
 	if err != nil {
 		return fmt.Errorf("the password was not changed:\n%w", err)
 	}
-	logins := table.Logins()
-	fmt.Fprintf(out, "added a password for user %s to %s\n", table.Name, strings.Join(table.Files, ", "))
-	fmt.Fprintln(out, "login:       ", logins[len(logins)-1])
-	fmt.Fprintln(out, "password:    ", password)
 	context := t.contextOf(table.Name)
 	if context != "" || t.site == nil || !hasOnlySubjects(&table.User) {
 		fmt.Fprintln(out, "inbox prefix:", table.InboxPrefix(), "(as before)")

@@ -74,10 +74,10 @@ The users can log in after a deploy or a reload. To change their rights, edit th
 		if err != nil {
 			return err
 		}
-		if err := target.addUsers(cmd.ErrOrStderr(), logins); err != nil {
+		if err := target.addUsers(cmd.OutOrStdout(), cmd.ErrOrStderr(), logins, !*fromStdin); err != nil {
 			return fmt.Errorf("no user was added:\n%w", err)
 		}
-		target.printAdded(cmd.OutOrStdout(), logins, !*fromStdin)
+		target.printAdvice(cmd.OutOrStdout(), logins)
 		return nil
 	}
 	return cmd
@@ -110,7 +110,7 @@ func (t *userTemplate) applyTo(l *site.UserLogin) error {
 	return checkWildTopics(&u, publishTopics, subscribeTopics)
 }
 
-func (t *userTarget) addUsers(progress io.Writer, logins []site.UserLogin) error {
+func (t *userTarget) addUsers(out, progress io.Writer, logins []site.UserLogin, hasNewPasswords bool) error {
 	if err := t.checkNamesAreFree(logins); err != nil {
 		return err
 	}
@@ -118,7 +118,10 @@ func (t *userTarget) addUsers(progress io.Writer, logins []site.UserLogin) error
 		return err
 	}
 	return site.AddUsers(logins, t.files, func() error {
-		if err := t.check(); err != nil || t.site == nil {
+		if err := t.check(); err != nil {
+			return err
+		}
+		if err := printPasswords(out, t.describeAdded(logins, hasNewPasswords)); err != nil || t.site == nil {
 			return err
 		}
 		return t.site.SaveNewClients(logins)
@@ -165,12 +168,11 @@ func hashPasswords(progress io.Writer, logins []site.UserLogin) (err error) {
 	return err
 }
 
-// printAdded shows only new passwords. The users differ only in their names, so the first stands for all in a remark.
-func (t *userTarget) printAdded(out io.Writer, logins []site.UserLogin, hasNewPasswords bool) {
-	first, name := &logins[0], "NAME"
+// describeAdded shows only new passwords.
+func (t *userTarget) describeAdded(logins []site.UserLogin, hasNewPasswords bool) string {
+	first, out := &logins[0], &strings.Builder{}
 	if len(logins) == 1 {
-		name = first.Name
-		fmt.Fprintf(out, "added user %s to %s\n", name, strings.Join(t.files, ", "))
+		fmt.Fprintf(out, "added user %s to %s\n", first.Name, strings.Join(t.files, ", "))
 	} else {
 		fmt.Fprintf(out, "added %d users to %s\n", len(logins), strings.Join(t.files, ", "))
 	}
@@ -182,6 +184,15 @@ func (t *userTarget) printAdded(out io.Writer, logins []site.UserLogin, hasNewPa
 		for i := range logins {
 			fmt.Fprintf(out, "%s:%s\n", logins[i].Name, logins[i].Password)
 		}
+	}
+	return out.String()
+}
+
+// printAdvice lets the first user stand for all, because they differ only in their names.
+func (t *userTarget) printAdvice(out io.Writer, logins []site.UserLogin) {
+	first, name := &logins[0], "NAME"
+	if len(logins) == 1 {
+		name = first.Name
 	}
 	switch prefix := (&config.User{Name: name}).InboxPrefix(); {
 	case first.IsDevice:

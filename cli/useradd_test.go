@@ -125,3 +125,24 @@ func TestAUserWithOnlyTopicsNeverGetsAContextOrAnInbox(t *testing.T) {
 	expect(t, "user add both --publish-topics a/# --publish b --dir "+s.dir, 0, "inbox prefix", "both.json")
 	expect(t, "user password both --dir "+s.dir, 0, "inbox prefix", "both.json")
 }
+
+func TestAPasswordThatCannotBePrintedIsNotSet(t *testing.T) {
+	t.Parallel()
+	s := newSecureSite(t, 1)
+	full := sure(os.OpenFile("/dev/full", os.O_WRONLY, 0))
+	defer full.Close()
+	state := func() string {
+		return contentOf(filepath.Join(s.dir, site.SharedFile)) + s.clientFiles("*") + contentOf(filepath.Join(s.dir, site.ClientsDir, "app.password"))
+	}
+	before := state()
+	for _, command := range []string{"add a", "add a b", "password app"} {
+		var errOut strings.Builder
+		root := newRoot("1.2.3")
+		root.SetOut(full)
+		root.SetErr(&errOut)
+		code := execute(root, append(strings.Fields("user "+command), "--dir", s.dir))
+		if code != exitFailed || !strings.Contains(errOut.String(), "no space left") || state() != before {
+			t.Errorf("%s: exit code %d, files unchanged: %v, output: %s", command, code, state() == before, &errOut)
+		}
+	}
+}

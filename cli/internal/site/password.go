@@ -110,15 +110,15 @@ func passwordKeys(u *config.User) *regexp.Regexp {
 
 // BeginPasswordChange gives the user a new password beside the present one, and then calls accept, which may refuse
 // the result. After any error the files are as before.
-func (t *UserTable) BeginPasswordChange(accept func(password string) error) (password string, err error) {
+func (t *UserTable) BeginPasswordChange(accept func(password string) error) error {
 	if t.PreviousPasswordHash != "" {
-		return "", fmt.Errorf("user %s has two passwords already; end the older one first with `holdfast user password %[1]s --finish`", t.Name)
+		return fmt.Errorf("user %s has two passwords already; end the older one first with `holdfast user password %[1]s --finish`", t.Name)
 	}
 	keys := passwordKeys(&t.User)
 	t.PreviousPasswordHash, t.PasswordVersion = t.PasswordHash, max(t.PasswordVersion, 1)+1
-	password, err = randomPassword(&t.PasswordHash)
+	password, err := randomPassword(&t.PasswordHash)
 	if err != nil {
-		return "", err
+		return err
 	}
 	edit := func(text string) string {
 		match := keys.FindStringSubmatch(text)
@@ -132,7 +132,7 @@ func (t *UserTable) BeginPasswordChange(accept func(password string) error) (pas
 		return strings.Replace(text, match[0], fmt.Sprintf("%spassword_hash = %q%spassword_version = %d%[3]sprevious_password_hash = %[5]q",
 			match[1], t.PasswordHash, separator, t.PasswordVersion, t.PreviousPasswordHash), 1)
 	}
-	return password, editAll(t.Files, edit, func() error { return accept(password) })
+	return editAll(t.Files, edit, func() error { return accept(password) })
 }
 
 // FinishPasswordChange removes the previous password. It calls accept like BeginPasswordChange.
