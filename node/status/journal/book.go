@@ -142,10 +142,14 @@ type book struct {
 	samples []*sample
 	facts   facts
 	marks   marks
+	floods  floods
 }
 
 func newBook() *book {
-	return &book{kinds: tally[string]{}, keys: tally[key]{}, calendar: calendar{boots: map[int]*boot{}}, facts: facts{Values: map[string]string{}, stored: stored{isSaved: true}}}
+	return &book{
+		kinds: tally[string]{}, keys: tally[key]{}, floods: floods{},
+		calendar: calendar{boots: map[int]*boot{}}, facts: facts{Values: map[string]string{}, stored: stored{isSaved: true}},
+	}
 }
 
 // occurrence returns a line that begins now.
@@ -213,7 +217,7 @@ func (b *book) lengthOf(l *line) time.Duration {
 
 // seriesBefore returns the lines that a new line repeats or continues, the newest first.
 func (b *book) seriesBefore(l *line) (series []*line) {
-	if b.keys[l.key] == nil {
+	if b.keys[l.key] == nil || l.isAboutSilence() {
 		return nil
 	}
 	next := l

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -54,6 +53,7 @@ func (j *Journal) NoteSilences(r *silence.Result) {
 	if j.isClosing {
 		return
 	}
+	j.book.floods.forgetOld(j.book.now.Up)
 	for _, change := range r.Changes {
 		j.book.addSilenceChange(change)
 	}
@@ -74,20 +74,16 @@ var silenceEvents = map[silence.Reason]struct{ kind, one, many string }{
 func (b *book) addSilenceChange(c silence.Change) {
 	event := silenceEvents[c.Reason]
 	stream := fmt.Sprintf("stream %q of account %s", c.Stream, c.Account)
-	// The key of a single subject begins with that of the flood, so that recentKeys finds both.
 	flood := key{Kind: event.kind, Account: c.Account, Subject: hashOf(fmt.Sprint(c.Stream, " ", c.Reason))}
 	keyOfOne := func(last machine.LastTime) key {
 		return key{Kind: flood.Kind, Account: flood.Account, Subject: flood.Subject + hashOf(last.Subject)}
 	}
-	recent := b.recentKeys(flood)
-	for _, last := range c.Named {
-		recent[keyOfOne(last)] = true
-	}
+	changed := b.floods.add(flood, c, b.now.Up)
 	textOfOne := func(last machine.LastTime) string {
 		return fmt.Sprintf("subject %.150q of %s %s %s", last.Subject, stream, event.one, silence.FormatDate(last))
 	}
 	isNamed := c.Count == len(c.Named)
-	if isNamed && !recent[flood] && len(recent) <= silence.MaxNamed {
+	if isNamed && changed <= silence.MaxNamed {
 		for _, last := range slices.Backward(c.Named) {
 			b.add(b.occurrence(keyOfOne(last), textOfOne(last)))
 		}
@@ -103,22 +99,60 @@ func (b *book) addSilenceChange(c silence.Change) {
 		text += fmt.Sprintf(", such as %.150q", c.Named[0].Subject)
 	}
 	l := b.occurrence(flood, fmt.Sprintf("%s; silent now: %d", text, c.Silent))
-	l.Count = c.Count // add sums the counts of a series in one line
+	if earlier := b.lineOfFlood(flood); earlier != nil {
+		earlier.Count, earlier.Last, earlier.Text, earlier.isSaved = earlier.Count+c.Count, l.Last, l.Text, false
+		return
+	}
+	l.Count = c.Count
 	b.add(l)
 }
 
-// recentKeys returns the keys that begin with that of a flood, and have had an occurrence within floodWindow.
-func (b *book) recentKeys(flood key) map[key]bool {
-	recent := map[key]bool{}
-	for _, l := range b.lines {
-		if l.Kind != flood.Kind || l.Account != flood.Account || !strings.HasPrefix(l.Subject, flood.Subject) {
+// lineOfFlood returns the line of a flood that has grown within floodWindow, or nil.
+func (b *book) lineOfFlood(flood key) *line {
+	for _, l := range slices.Backward(b.lines) {
+		if l.key != flood {
 			continue
 		}
 		if age, isKnown := b.between(l.Last, b.now); isKnown && age <= floodWindow {
-			recent[l.key] = true
+			return l
 		}
 	}
-	return recent
+	return nil
+}
+
+// isAboutSilence reports whether a line is one of this file. Those are never repetitions, because each silence has its own length.
+func (l *line) isAboutSilence() bool {
+	return l.Kind == events.SubjectSilent || l.Kind == events.SubjectReturned || l.Kind == events.SilenceEnded
+}
+
+// floods has the changes of the last floodWindow, by the key of the flood that they would form.
+type floods map[key][]recentChange
+
+type recentChange struct {
+	silence.Change
+	at time.Duration // uptime
+}
+
+func (f floods) forgetOld(now time.Duration) {
+	for k, changes := range f {
+		f[k] = slices.DeleteFunc(changes, func(c recentChange) bool { return now-c.at > floodWindow })
+		if len(f[k]) == 0 {
+			delete(f, k)
+		}
+	}
+}
+
+// add returns how many subjects have changed alike. A named subject counts once, so one that flaps hides no other.
+func (f floods) add(k key, c silence.Change, now time.Duration) (subjects int) {
+	f[k] = append(f[k], recentChange{c, now})
+	named := map[string]bool{}
+	for _, recent := range f[k] {
+		subjects += recent.Count - len(recent.Named)
+		for _, last := range recent.Named {
+			named[last.Subject] = true
+		}
+	}
+	return subjects + len(named)
 }
 
 // follow makes the records those of the streams. A stream keeps its record while it has silent subjects.

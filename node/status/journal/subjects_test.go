@@ -127,3 +127,35 @@ func TestMarksFitIntoTheFile(t *testing.T) {
 		t.Errorf("%d marks: %+v", len(got), got[0])
 	}
 }
+
+func TestAFloodEndsOnceAMinuteHasFewChanges(t *testing.T) {
+	r := newRig(t).run()
+	r.change(time.Minute, silence.FellSilent, subjects(0, 12), subjects(0, 12))
+	for i := 12; i < 15; i++ {
+		r.change(45*time.Second, silence.FellSilent, subjects(i, 1), subjects(0, i+1))
+	}
+	r.change(5*time.Minute, silence.FellSilent, subjects(15, 20), subjects(0, 35))
+	all := r.ofKind(events.SubjectSilent)
+	if len(all) != 4 || all[0].Count != 13 || all[3].Count != 20 {
+		t.Fatalf("got %+v", all)
+	}
+	for i, name := range []string{`"r.12"`, `"r.13"`, `"r.14"`, `"r.15"`} {
+		if !strings.Contains(all[i].Text, name) {
+			t.Errorf("%q does not name %s", all[i].Text, name)
+		}
+	}
+}
+
+func TestEachSilenceOfASubjectKeepsItsLines(t *testing.T) {
+	r := newRig(t).run()
+	const silences = 30
+	for range silences {
+		r.change(2*time.Second, silence.FellSilent, subjects(0, 1), subjects(0, 1))
+		r.change(2*time.Second, silence.Returned, subjects(0, 1), nil)
+	}
+	r.halt()
+	r.run()
+	if began, ended := len(r.ofKind(events.SubjectSilent)), len(r.ofKind(events.SubjectReturned)); began != silences || ended != silences {
+		t.Errorf("%d silences have %d beginnings and %d ends", silences, began, ended)
+	}
+}
