@@ -12,7 +12,7 @@ import (
 // silentRow is a silent subject.
 type silentRow struct {
 	Subject string    `json:"subject"`
-	Last    time.Time `json:"last"` // of its last message
+	Last    time.Time `json:"last"` // the arrival of its last message
 }
 
 // listSilent lists a stream's silent subjects as of this node's last sample, the newest first.

@@ -193,7 +193,7 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 	"SILENT": func(_ *testing.T, tr *trouble) {
 		tr.open(jetstream.StreamConfig{Metadata: map[string]string{"holdfast.expect_every": "1s"}})
 		tr.fill(1, "x")
-		tr.await("silent_subjects", `has 1 silent subject: "SILENT.job" (last message at `, `metadata "holdfast.expect_except"`)
+		tr.await("silent_subjects", `has 1 silent subject: "SILENT.job" (last message arrived at `, `metadata "holdfast.expect_except"`)
 		tr.update(func(c *jetstream.StreamConfig) { c.Metadata["holdfast.expect_except"] = "SILENT.job" })
 		tr.awaitOnly()
 		tr.awaitMessages(1)

@@ -64,7 +64,7 @@ func TestASilenceOutlastsElectionsAndRestartsWithoutANewEvent(t *testing.T) {
 	must(t, err)
 	app.mustPublish("r.1", "-18.5")
 	awaitAll(1, "subject_silent:r.1", c.nodes...)
-	wantWords(t, follower.run(t, 0, "status"), `FINDING: stream "R" of account $G has 1 silent subject: "r.1" (last message at `)
+	wantWords(t, follower.run(t, 0, "status"), `FINDING: stream "R" of account $G has 1 silent subject: "r.1" (last message arrived at `)
 	wantWords(t, follower.run(t, 0, "events"), `SILENT: subject "r.1" of stream "R"`)
 
 	leader.stop(t)

@@ -82,7 +82,7 @@ async function silentTab(route, { config }) {
     page.count > 0 && h("p", "note", `${plural(page.count, "subject is", "subjects are")} silent, with no message for more than `, name(period), "."),
     table(page.items, page.count > 0 ? "No silent subject matches." : "No subject is silent.",
       ["Subject", "wide", ({ subject }) => link(["streams", config.name, "messages"], { subject }, name(subject))],
-      ["Last message", "number optional", ({ last }) => when(last)],
+      ["Last arrival", "number optional", ({ last }) => when(last)],
       ["Age", "number", ({ last }) => ago(last)]),
     pager(route, page),
   ];

@@ -24,7 +24,7 @@ func OfSilentSubjects(streams []*silence.Stream) List {
 		}
 		var named []string
 		for _, last := range s.Newest[:min(len(s.Newest), maxNamedSubjects)] {
-			named = append(named, fmt.Sprintf("%.100q (last message at %s)", last.Subject, silence.FormatDate(last)))
+			named = append(named, fmt.Sprintf("%.100q (last message arrived at %s)", last.Subject, silence.FormatDate(last)))
 		}
 		cause := fmt.Sprintf("stream %q of account %s has %s: %s", s.Stream, s.Account, counted(uint64(len(s.Silent)), "silent subject"), strings.Join(named, ", "))
 		if more := len(s.Silent) - len(named); more > 0 {

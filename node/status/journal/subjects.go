@@ -62,11 +62,11 @@ func (j *Journal) NoteSilences(r *silence.Result) {
 
 // silenceEvents has, for each reason, the kind of event and what it says of one subject and of many.
 var silenceEvents = map[silence.Reason]struct{ kind, one, many string }{
-	silence.FellSilent: {events.SubjectSilent, "has fallen silent; its last message was at", "have fallen silent"},
-	silence.Returned:   {events.SubjectReturned, "has returned; it had sent nothing since", "have returned"},
-	silence.Removed: {events.SilenceEnded, "no longer counts as silent, because its last message was removed; that message was from",
+	silence.FellSilent: {events.SubjectSilent, "has fallen silent; its last message arrived at", "have fallen silent"},
+	silence.Returned:   {events.SubjectReturned, "has returned; nothing had arrived since", "have returned"},
+	silence.Removed: {events.SilenceEnded, "no longer counts as silent, because its last message was removed; that message arrived at",
 		"no longer count as silent, because their last messages were removed"},
-	silence.NotExpected: {events.SilenceEnded, "no longer counts as silent, because the stream's configuration has changed; its last message was at",
+	silence.NotExpected: {events.SilenceEnded, "no longer counts as silent, because the stream's configuration has changed; its last message arrived at",
 		"no longer count as silent, because the stream's configuration has changed"},
 	silence.Unknown: {kind: events.SilenceEnded, many: "no longer count as silent since the restart"},
 }

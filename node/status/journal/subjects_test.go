@@ -54,12 +54,12 @@ func TestEachSilentSubjectHasItsEventsUntilTheyAreAFlood(t *testing.T) {
 	r.change(time.Minute, silence.Returned, subjects(0, 302), nil)
 	r.expect(`
 01:00:02 started
-01:01:02 subject "r.1" of stream "R" of account A has fallen silent; its last message was at 2027-01-04 01:00:00 UTC
-01:01:02 subject "r.0" of stream "R" of account A has fallen silent; its last message was at 2027-01-04 01:00:00 UTC
-01:02:02 subject "r.0" of stream "R" of account A has returned; it had sent nothing since 2027-01-04 01:00:00 UTC
-01:03:02 subject "r.1" of stream "R" of account A no longer counts as silent, because its last message was removed; that message was from 2027-01-04 01:00:00 UTC
-01:03:12 subject "r.300" of stream "R" of account A has fallen silent; its last message was at 2027-01-04 01:00:00 UTC; silent now: 301 (301 times until 01:04:52)
-01:06:52 subject "r.301" of stream "R" of account A has fallen silent; its last message was at 2027-01-04 01:00:00 UTC
+01:01:02 subject "r.1" of stream "R" of account A has fallen silent; its last message arrived at 2027-01-04 01:00:00 UTC
+01:01:02 subject "r.0" of stream "R" of account A has fallen silent; its last message arrived at 2027-01-04 01:00:00 UTC
+01:02:02 subject "r.0" of stream "R" of account A has returned; nothing had arrived since 2027-01-04 01:00:00 UTC
+01:03:02 subject "r.1" of stream "R" of account A no longer counts as silent, because its last message was removed; that message arrived at 2027-01-04 01:00:00 UTC
+01:03:12 subject "r.300" of stream "R" of account A has fallen silent; its last message arrived at 2027-01-04 01:00:00 UTC; silent now: 301 (301 times until 01:04:52)
+01:06:52 subject "r.301" of stream "R" of account A has fallen silent; its last message arrived at 2027-01-04 01:00:00 UTC
 01:07:52 several subjects of stream "R" of account A have returned, such as "r.0"; silent now: 0 (302 times until 01:07:52)`)
 }
 
