@@ -79,9 +79,6 @@ func SenderOf(block []byte) Sender {
 // It is empty for the zero value.
 func (s Sender) String() string {
 	text := s.User
-	if s.Client != "" {
-		text += " (client " + s.Client + ")"
-	}
 	if s.Bridge != "" {
 		text += " bridge " + s.Bridge
 	}

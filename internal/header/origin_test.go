@@ -22,10 +22,10 @@ func TestClaimedTimeIsReadInEverySpelling(t *testing.T) {
 
 func TestSenderIsReadInEverySpelling(t *testing.T) {
 	for want, lines := range map[string][]string{
-		"":                         {"Holdfast-Site: shop1"},
-		"anna":                     {"Holdfast-Site: shop1", "Holdfast-Sender: anna"},
-		"sensors (client a\n%zz%)": {"Holdfast-Sender: sensors", "Holdfast-Sender-Client: a%0A%zz%"},
-		"bridge plant at shop1":    {"Holdfast-Site: shop1", "Holdfast-Site-Holdfast-Sender-Bridge: plant"},
+		"":                      {"Holdfast-Site: shop1"},
+		"anna":                  {"Holdfast-Site: shop1", "Holdfast-Sender: anna"},
+		"a\n%zz%":               {"Holdfast-Sender: a%0A%zz%", "Holdfast-Sender-Client: boiler"},
+		"bridge plant at shop1": {"Holdfast-Site: shop1", "Holdfast-Site-Holdfast-Sender-Bridge: plant"},
 	} {
 		if got := SenderOf(blockOf(lines...)).String(); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -27,6 +27,7 @@ type message struct {
 	OriginTime time.Time   `json:"origin_time,omitzero"` // the time of its row, if that is earlier
 	Subject    string      `json:"subject"`
 	Sender     string      `json:"sender,omitempty"`
+	Client     string      `json:"client,omitempty"` // the ID that the sender's device has chosen
 	Headers    nats.Header `json:"headers,omitempty"`
 	Size       int         `json:"size"` // of the whole payload
 	Data       []byte      `json:"data"`
@@ -58,8 +59,9 @@ func fetch(r *request, stream string, which server.JSApiMsgGetRequest) (*message
 	m := &message{
 		Seq: stored.Sequence, Time: stored.Time, Subject: stored.Subject, Headers: parseHeaders(stored.Header),
 		Size: len(stored.Data), Data: orEmpty(stored.Data), headerBytes: len(stored.Header),
-		Sender: header.SenderOf(stored.Header).String(),
 	}
+	sender := header.SenderOf(stored.Header)
+	m.Sender, m.Client = sender.String(), sender.Client
 	row := readings.Row{Arrival: stored.Time, Header: stored.Header}
 	if at := row.Time(); at.Before(stored.Time) {
 		m.OriginTime = at

@@ -108,7 +108,7 @@ func TestRangesSelectByTheTimeOfARow(t *testing.T) {
 			covers := func(filter string) bool { return server.SubjectMatchesFilter(row.subject, filter) }
 			if slices.ContainsFunc(filters, covers) && !row.at.Before(since) && row.at.Before(until) {
 				want = append(want, fmt.Sprint(row.seq))
-				inSheet = append(inSheet, fmt.Sprint([]any{row.at.Format(layout), row.subject, "", row.seq, row.arrival.Format(layout), row.seq}))
+				inSheet = append(inSheet, fmt.Sprint([]any{row.at.Format(layout), row.subject, "", "", row.seq, row.arrival.Format(layout), row.seq}))
 			}
 		}
 		equal(t, "CSV of "+target, fmt.Sprint(c.sheet(target)), fmt.Sprint(inSheet))
@@ -144,13 +144,13 @@ func TestReadingsNeedTheRightToRead(t *testing.T) {
 	r.connect("admin").migrate("R", 1, func(int) migrateapi.Message {
 		return migrateapi.Message{
 			Timestamp: tuesday.Add(time.Hour).UnixNano(), Subject: []byte("r.a"), Payload: []byte(`{"t":-18.5}`),
-			Header: fmt.Appendf(nil, "NATS/1.0\r\nHoldfast-Sender: anna\r\nHoldfast-Time: %d\r\n\r\n", tuesday.UnixMilli()),
+			Header: fmt.Appendf(nil, "NATS/1.0\r\nHoldfast-Sender: anna\r\nHoldfast-Sender-Client: probe\r\nHoldfast-Time: %d\r\n\r\n", tuesday.UnixMilli()),
 		}
 	})
 	for target, want := range map[string]string{
-		"streams/R/messages?format=csv&fields=t&decimal=comma": "\ufefftime;subject;sender;sequence;arrival;t\r\n" +
-			"2025-03-04T00:00:00.000Z;r.a;anna;1;2025-03-04T01:00:00.000Z;\"-18,5\"\r\n",
-		"streams/R/messages?until=2025-03-04T00:01Z": `"time":"2025-03-04T01:00:00Z","origin_time":"2025-03-04T00:00:00Z","subject":"r.a","sender":"anna"`,
+		"streams/R/messages?format=csv&fields=t&decimal=comma": "\ufefftime;subject;sender;client;sequence;arrival;t\r\n" +
+			"2025-03-04T00:00:00.000Z;r.a;anna;probe;1;2025-03-04T01:00:00.000Z;\"-18,5\"\r\n",
+		"streams/R/messages?until=2025-03-04T00:01Z": `"time":"2025-03-04T01:00:00Z","origin_time":"2025-03-04T00:00:00Z","subject":"r.a","sender":"anna","client":"probe"`,
 		"streams/R/plot?fields=t":                    `"min":-18.5,"max":-18.5`,
 	} {
 		contains(t, r.as("reader").expect(200, "GET /v1/"+target, "").body, want)

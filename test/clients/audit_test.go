@@ -16,6 +16,7 @@ func TestAnAuditorGetsThreeAnswersAsTheManualSays(t *testing.T) {
 	tier.Long(t)
 	tier.Program(t, "mosquitto_pub")
 	tier.Program(t, "curl")
+	tier.Program(t, "python3")
 	t.Parallel()
 	const page = "audit.md"
 	s := newDeviceSite(t, func(s *deviceSite) {
@@ -26,11 +27,12 @@ func TestAnAuditorGetsThreeAnswersAsTheManualSays(t *testing.T) {
 	})
 	// send returns a time after the reading.
 	send := func(user, reading string) string {
-		s.run(t, s.client("mosquitto_pub", user, "-V 5 -q 1 -i probe -D publish user-property Holdfast-Sender boss -t readings/"+user+"/air -m "+reading))
+		s.run(t, s.client("mosquitto_pub", user, "-V 5 -q 1 -D publish user-property Holdfast-Sender boss -t readings/"+user+"/air -m "+reading))
 		return time.Now().UTC().Format(time.RFC3339Nano)
 	}
 	since := send("freezer7", "-19.5")
 	send("freezer7", "-18.5")
+	send("freezer7", "'a\nb,c,freezer8,d'")
 	send("freezer8", "-4")
 	until := send("freezer7", "-17.5")
 	send("freezer7", "-16.5")
@@ -44,10 +46,10 @@ func TestAnAuditorGetsThreeAnswersAsTheManualSays(t *testing.T) {
 	for _, row := range rows {
 		readings = append(readings, row[len(row)-1])
 	}
-	if got := strings.Join(readings, " "); got != "payload -18.5 -17.5" {
+	if got := strings.Join(readings, " "); got != "payload -18.5 a\nb,c,freezer8,d -17.5" {
 		t.Errorf("the spreadsheet has %q", rows)
 	}
-	if senders := strings.TrimSpace(s.run(t, ask("uniq"))); !strings.HasPrefix(senders, "2 freezer7") || strings.Contains(senders, "\n") {
+	if senders := strings.TrimSpace(s.run(t, ask("Counter"))); senders != "3 freezer7" {
 		t.Errorf("the senders are %q", senders)
 	}
 	wait.Until(t, servers.Timeout, "both sensors are silent", func() bool {

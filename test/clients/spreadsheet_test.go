@@ -90,13 +90,13 @@ func TestLibreOfficeOpensBothFormsOfAnExport(t *testing.T) {
 			target := s.consoleURL() + "/v1/streams/READINGS/messages?format=csv&decimal=" + decimal
 			start(t, admin.variables(), curl, "-sS", "--fail", "-u", admin.user+":"+admin.password, "-o", file, target).succeeds()
 			rows := openInLibreOffice(t, office, file, language)
-			titles := []string{"time", "subject", "sender", "sequence", "arrival", "payload"}
+			titles := []string{"time", "subject", "sender", "client", "sequence", "arrival", "payload"}
 			if len(rows) != 1+len(cases) || !slices.Equal(rows[0], titles) {
 				t.Fatalf("got the rows %q, want %q and %d more", rows, titles, len(cases))
 			}
 			for i, c := range cases {
 				row := rows[1+i]
-				want := []string{row[0], "readings.kühlraum", "admin", fmt.Sprint("the number ", 1+i), row[0], c.want}
+				want := []string{row[0], "readings.kühlraum", "admin", "", fmt.Sprint("the number ", 1+i), row[0], c.want}
 				if !slices.Equal(row, want) {
 					t.Errorf("%q becomes %q, want %q", c.payload, row, want)
 				}

@@ -205,7 +205,7 @@ visit.step("a topic leads to the plot of its readings", async () => {
 });
 
 visit.step("a range of time is listed, and downloaded in the form of the browser's language", async () => {
-  for (const [locale, row] of Object.entries({ "en-GB": /,plant\.freezer\.temperature,sensor \(client boiler-1\),.*,-18\.5,'=1\+1\r\n/, "de-DE": /;"-18,5";'=1\+1\r\n/ })) {
+  for (const [locale, row] of Object.entries({ "en-GB": /,plant\.freezer\.temperature,sensor,boiler-1,.*,-18\.5,'=1\+1\r\n/, "de-DE": /;"-18,5";'=1\+1\r\n/ })) {
     const page = await visit.open("streams/READINGS", "operator", { locale });
     await page.getByLabel("Until time").fill("2020-01-01T05:30");
     await press(page, "Show");

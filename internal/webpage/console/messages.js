@@ -104,7 +104,7 @@ async function listSection(route, stream, range) {
       ["Seq", "", (m) => link(["streams", stream, "messages", m.seq], {}, String(m.seq))],
       ["Time", "optional muted", (m) => when(m.origin_time ?? m.time)],
       [letters.length > 0 ? "Original subject" : "Subject", "subject", (m) => h("bdi", "clipped", isLetter(m) ? aboutLetter(m, "Subject") : m.subject)],
-      page.items.some((m) => m.sender) && ["Sender", "subject optional", (m) => h("bdi", "clipped", m.sender)],
+      page.items.some((m) => m.sender) && ["Sender", "subject optional", (m) => h("bdi", "clipped", senderOf(m))],
       letters.length > 0 && ["Reason", "half", (m) => h("bdi", "clipped reason", aboutLetter(m, "Reason"))],
       ["Data", letters.length > 0 ? "half optional" : "wide", preview],
       ["Size", "number optional muted", (m) => bytes(m.size)]),
@@ -129,7 +129,7 @@ export async function messageView(route, stream, seq) {
     content: [
       heading([link(["streams"], {}, "Streams"), link(["streams", stream], {}, name(stream))], title,
         ...(isLetter(message) ? letterButtons(stream, () => [message], () => go(["streams", stream])) : [])),
-      figures(["Subject", sameSubject], !!message.sender && ["Sender", name(message.sender)],
+      figures(["Subject", sameSubject], !!message.sender && ["Sender", name(senderOf(message))],
         !!message.origin_time && ["First stored", when(message.origin_time)], ["Stored", when(message.time)], ["Size", bytes(message.size)]),
       isLetter(message) && letterFacts(message),
       ...payloadSection(route, "Data", decode(message.data), `${stream}-${message.seq}.bin`),
@@ -137,4 +137,9 @@ export async function messageView(route, stream, seq) {
       table(headers, "None.", ["Name", "half wraps", ({ key }) => name(key)], ["Value", "half wraps", ({ value }) => name(value)]),
     ],
   };
+}
+
+/** @param {Message} message */
+function senderOf({ sender = "", client }) {
+  return client ? `${sender} (client ${client})` : sender;
 }

@@ -27,7 +27,7 @@
 /** @typedef {{user: string, account: string, admin: boolean, node: string, cluster: string}} User */
 /** @typedef {{stream: string, seq: Seq, duplicate?: boolean}} Ack */
 /**
- * @typedef {{seq: Seq, time: string, origin_time?: string, subject: string, sender?: string, headers?: Record<string, string[]>,
+ * @typedef {{seq: Seq, time: string, origin_time?: string, subject: string, sender?: string, client?: string, headers?: Record<string, string[]>,
  *   size: number, data: string}} Message
  */
 /** @typedef {{key: string, revision: Seq, time: string, deleted?: boolean, size: number, data: string}} Revision */

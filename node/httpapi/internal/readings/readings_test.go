@@ -49,10 +49,10 @@ func TestNumbersStayNumbersAndTextIsNoFormula(t *testing.T) {
 func TestNamesAreNoFormulas(t *testing.T) {
 	var file strings.Builder
 	sheet := NewSheet(&file, Fields{"=field"}, false)
-	if sheet.Add(&Row{Subject: "=subject", Header: []byte("NATS/1.0\r\nHoldfast-Sender: =user\r\n\r\n")}) != nil || sheet.Finish() != nil {
+	if sheet.Add(&Row{Subject: "=subject", Header: []byte("NATS/1.0\r\nHoldfast-Sender: =user\r\nHoldfast-Sender-Client: =id\r\n\r\n")}) != nil || sheet.Finish() != nil {
 		t.Fatal("the sheet has failed")
 	}
-	if strings.Count(file.String(), ",'=") != 3 {
+	if strings.Count(file.String(), ",'=") != 4 {
 		t.Errorf("got %q", file.String())
 	}
 }

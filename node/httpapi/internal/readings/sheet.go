@@ -33,7 +33,7 @@ func NewSheet(out io.Writer, fields Fields, decimalComma bool) *Sheet {
 	if decimalComma {
 		s.out.Comma = ';'
 	}
-	titles := []string{byteOrderMark + "time", "subject", "sender", "sequence", "arrival"}
+	titles := []string{byteOrderMark + "time", "subject", "sender", "client", "sequence", "arrival"}
 	for _, name := range fields {
 		titles = append(titles, textCell(name))
 	}
@@ -46,8 +46,9 @@ func NewSheet(out io.Writer, fields Fields, decimalComma bool) *Sheet {
 
 // Add writes a row.
 func (s *Sheet) Add(row *Row) error {
+	sender := header.SenderOf(row.Header)
 	cells := []string{
-		row.Time().UTC().Format(timeLayout), textCell(row.Subject), textCell(header.SenderOf(row.Header).String()),
+		row.Time().UTC().Format(timeLayout), textCell(row.Subject), textCell(sender.String()), textCell(sender.Client),
 		strconv.FormatUint(row.Seq, 10), row.Arrival.UTC().Format(timeLayout),
 	}
 	for _, value := range s.fields.values(row.Payload) {
