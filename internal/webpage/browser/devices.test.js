@@ -31,6 +31,10 @@ const tables = `
   max_msgs = 20
   metadata = { "holdfast.record_sender" = "true" }
   consumer = [{ name = "historian" }]
+  [[stream]]
+  name = "DOORS"
+  subjects = ["doors.*"]
+  metadata = { "holdfast.expect_every" = "1s" }
 `;
 const markupLevel = markup.replaceAll("/", "");
 
@@ -260,4 +264,14 @@ visit.step("an administrator disconnects clients and deletes a session", async (
   await press(desk, "Delete session");
   await shows(desk, "#outcome", "The session is deleted");
   await shows(desk, "tr", /laptop.*gone/);
+});
+
+visit.step("the tab Silent lists a subject whose sender has stopped", async () => {
+  const { desk } = visit;
+  await desk.goto(`${visit.url}/#/streams/DOORS/silent`);
+  await shows(desk, "main", "No subject is silent.");
+  const door = await Device.connect(cluster.member("n1"), "door", "operator", true);
+  await door.publish("doors/cellar");
+  await door.leave();
+  await shows(desk, "main", /1 subject is silent.*doors\.cellar/);
 });
