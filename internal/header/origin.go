@@ -76,7 +76,7 @@ func SenderOf(block []byte) Sender {
 }
 
 // String describes the sender to a person, as in "anna", "sensors (client freezer1)" or "bridge plant at shop1".
-// It is empty for the zero value.
+// It leaves out the client ID, which proves nothing. It is empty for the zero value.
 func (s Sender) String() string {
 	text := s.User
 	if s.Bridge != "" {

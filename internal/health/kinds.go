@@ -29,6 +29,7 @@ const (
 	IncompleteMirror = "incomplete_mirror"
 	BlockedLetters   = "blocked_dead_letters"
 	KeyOrder         = "key_order"
+	NoSenders        = "no_senders"
 	HiddenStreams    = "hidden_streams"
 	StoreSize        = "store_size"
 	Definition       = "definition"
@@ -70,7 +71,7 @@ var (
 		Repair, FailingDisk, Quarantine, Unencrypted, Gap, BlockedCopy, IncompleteMirror, BlockedLetters, KeyOrder, HiddenStreams,
 		StoreSize, Definition, Drift, ChannelLimit, OpenPort, CertificateNames, Volatile, Blackout, UnusedArchive, FleetAccount,
 		MissingData, Overlay, NoRecord, RAMDisk, MQTTConversion, MQTTRetained, NoCertificate, NextStart, Bridge, MQTTSettings,
-		MQTTListener, LostBackup, ContainerMemory, ShortAcks, SilentSite,
+		MQTTListener, LostBackup, ContainerMemory, ShortAcks, SilentSite, NoSenders,
 	}
 	// LossKinds are the problems that count lost messages. Their texts change only with the losses, and not with time.
 	LossKinds = []string{LostWrites, DeclaredLosses, Gap, "lost_messages", "mqtt_lost_messages", "skipped_messages", "refused_messages"}

@@ -15,6 +15,7 @@ import (
 
 	"holdfast/internal/header"
 	"holdfast/node/httpapi/internal/readings"
+	"holdfast/node/machine"
 )
 
 // A page of messages ends once it has read maxReadBytes, or holds maxPageBytes.
@@ -60,8 +61,18 @@ func fetch(r *request, stream string, which server.JSApiMsgGetRequest) (*message
 		Seq: stored.Sequence, Time: stored.Time, Subject: stored.Subject, Headers: parseHeaders(stored.Header),
 		Size: len(stored.Data), Data: orEmpty(stored.Data), headerBytes: len(stored.Header),
 	}
-	sender := header.SenderOf(stored.Header)
-	m.Sender, m.Client = sender.String(), sender.Client
+	if sender := header.SenderOf(stored.Header); sender.String() != "" {
+		isRecorded, err := inspect(r, func(a *machine.Account) bool {
+			s := a.Stream(stream)
+			return s != nil && !s.MayHaveForgedSender(stored.Sequence)
+		})
+		if err != nil {
+			return nil, err
+		}
+		if isRecorded {
+			m.Sender, m.Client = sender.String(), sender.Client
+		}
+	}
 	row := readings.Row{Arrival: stored.Time, Header: stored.Header}
 	if at := row.Time(); at.Before(stored.Time) {
 		m.OriginTime = at

@@ -168,6 +168,7 @@ func (s *scan) readOnLoop(stream *machine.Stream, from, last uint64) slice {
 			row := readings.Row{Seq: stored.Seq, Arrival: time.Unix(0, stored.Stamp).UTC(), Header: m.Header}
 			if s.includes(row.Time()) { // the clones free the bytes that the store has read ahead
 				row.Subject, row.Header, row.Payload = string(m.Subject), bytes.Clone(m.Header), bytes.Clone(m.Payload)
+				row.MayBeForged = stream.MayHaveForgedSender(stored.Seq)
 				part.rows = append(part.rows, row)
 			}
 			part.read, size = part.read+1, size+int(stored.Size)

@@ -31,6 +31,9 @@ func (m *Machine) raiseLevel(level int) {
 	if before < feature.FeedingCopies && m.Level() >= feature.FeedingCopies {
 		m.beginFeeds()
 	}
+	if before < feature.Senders && m.GuardsSenders() {
+		m.noteUnguarded()
+	}
 	if before < feature.RestoredMirrors && m.ShiftsMirrors() {
 		m.beginHolds(HoldIfStopped)
 	}

@@ -24,6 +24,29 @@ func (s *Stream) RecordsSender() bool {
 	return s != nil && AsksForSenders(s.config) && s.machine.GuardsSenders()
 }
 
+// MayHaveForgedSender reports whether the stream has taken the message with that sequence from a publisher below the
+// level that guards senders. A copy has its origin's claim instead. A stream with both subjects and sources cannot tell
+// the two apart, so all its messages of that time count.
+func (s *Stream) MayHaveForgedSender(seq uint64) bool {
+	switch {
+	case seq <= s.migration.Copied:
+		return false
+	case s.machine.GuardsSenders():
+		return seq <= s.identities.Unguarded
+	}
+	return len(s.config.Subjects) > 0
+}
+
+// noteUnguarded runs at the raise to the level that guards senders.
+func (m *Machine) noteUnguarded() {
+	for _, s := range m.Streams() {
+		if last := s.messages.LastSeq(); last > 0 && len(s.config.Subjects) > 0 {
+			s.identities.Unguarded = last
+			s.touch()
+		}
+	}
+}
+
 // CheckSenderLevel refuses RecordSenderKey while a member may run a release that lets publishers forge a sender. A stream
 // may keep the key if such a release has stored it as plain text.
 func (a *Account) CheckSenderLevel(config *server.StreamConfig) *server.ApiError {

@@ -20,6 +20,16 @@ type Row struct {
 	Arrival         time.Time // in this stream
 	Subject         string
 	Header, Payload []byte
+	// MayBeForged says that the sender in Header is only the claim of its publisher.
+	MayBeForged bool
+}
+
+// Sender returns the zero value unless a stream has recorded one.
+func (r *Row) Sender() header.Sender {
+	if r.MayBeForged {
+		return header.Sender{}
+	}
+	return header.SenderOf(r.Header)
 }
 
 // Time is the earlier of the arrival and the time at which the first site stored the message. So a hub has the same

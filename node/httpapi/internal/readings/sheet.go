@@ -8,8 +8,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"holdfast/internal/header"
 )
 
 const (
@@ -46,7 +44,7 @@ func NewSheet(out io.Writer, fields Fields, decimalComma bool) *Sheet {
 
 // Add writes a row.
 func (s *Sheet) Add(row *Row) error {
-	sender := header.SenderOf(row.Header)
+	sender := row.Sender()
 	cells := []string{
 		row.Time().UTC().Format(timeLayout), textCell(row.Subject), textCell(sender.String()), textCell(sender.Client),
 		strconv.FormatUint(row.Seq, 10), row.Arrival.UTC().Format(timeLayout),

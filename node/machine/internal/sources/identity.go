@@ -14,10 +14,15 @@ type Identities struct {
 	renewals []renewal // oldest first
 	Mirrored Mirrored
 	Course   Course
+	// Unguarded is the stream's last sequence at the raise to level 12. A publisher could forge the sender up to there.
+	Unguarded uint64
 }
 
 // courseMark takes the place of a renewal's sequence, and says that a Course follows. No flag of a stream is left for it.
 const courseMark = math.MaxUint64
+
+// unguardedMark is like courseMark, for Identities.Unguarded.
+const unguardedMark = courseMark - 1
 
 // renewal is the end of one identity and the start of the next.
 type renewal struct {
@@ -62,12 +67,12 @@ func (ids *Identities) Former(first, identity string) (last, confirmed uint64, o
 
 // IsZero reports whether nothing is recorded.
 func (ids *Identities) IsZero() bool {
-	return len(ids.renewals) == 0 && ids.Mirrored == Mirrored{} && ids.Course.isZero()
+	return len(ids.renewals) == 0 && ids.Mirrored == Mirrored{} && ids.Course.isZero() && ids.Unguarded == 0
 }
 
 // Append encodes the record for a checkpoint. It appends nothing for the zero value.
 // A renewal with unconfirmed messages takes two items of the list. The second has the same founding and the lower sequence.
-// From level 12 on, a Course may be the first item.
+// From level 12 on, a Course and Unguarded may be the first items.
 func (ids *Identities) Append(dst []byte) []byte {
 	if ids.IsZero() {
 		return dst
@@ -79,12 +84,15 @@ func (ids *Identities) Append(dst []byte) []byte {
 			items = append(items, renewal{last: r.confirmed, founding: r.founding})
 		}
 	}
-	if ids.Course.isZero() {
-		dst = binary.AppendUvarint(dst, uint64(len(items)))
-	} else {
-		dst = binary.AppendUvarint(dst, uint64(1+len(items)))
-		dst = ids.Course.append(binary.AppendUvarint(dst, courseMark))
+	var marked []byte
+	count := len(items)
+	if !ids.Course.isZero() {
+		marked, count = ids.Course.append(binary.AppendUvarint(marked, courseMark)), count+1
 	}
+	if ids.Unguarded > 0 {
+		marked, count = binary.AppendUvarint(binary.AppendUvarint(marked, unguardedMark), ids.Unguarded), count+1
+	}
+	dst = append(binary.AppendUvarint(dst, uint64(count)), marked...)
 	for _, r := range items {
 		dst = binary.LittleEndian.AppendUint64(binary.AppendUvarint(dst, r.last), uint64(r.founding))
 	}
@@ -96,6 +104,10 @@ func (ids *Identities) Append(dst []byte) []byte {
 func (ids *Identities) Restore(r *protocol.Reader) {
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
 		seq := r.Uvarint()
+		if seq == unguardedMark {
+			ids.Unguarded = r.Uvarint()
+			continue
+		}
 		if seq == courseMark {
 			ids.Course = readCourse(r)
 			continue

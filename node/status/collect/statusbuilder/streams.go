@@ -2,16 +2,19 @@ package statusbuilder
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"math/bits"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/health"
 	"holdfast/internal/holder"
 	"holdfast/internal/host"
 	"holdfast/internal/host/mounts"
+	"holdfast/node/machine"
 	"holdfast/node/member"
 	"holdfast/node/serving/streamcheck"
 	"holdfast/node/status/nodestatus"
@@ -20,7 +23,7 @@ import (
 // streamCheckTicks is the pause between two checks of all streams, which is a second.
 const streamCheckTicks = 50
 
-// streamWatch keeps the warnings about streams that no client can reach, and about the size of the store.
+// streamWatch keeps the warnings about streams that no client can reach or that record no senders, and about the size of the store.
 type streamWatch struct {
 	directory  string // of the store
 	limitBytes int64
@@ -32,6 +35,7 @@ type streamWatch struct {
 	hidden    []string
 	logged    []string // of hidden
 	sizes     []string
+	noSenders string
 	ramDisk   string
 	accounts  []string // that have streams
 	stored    nodestatus.Stored
@@ -54,6 +58,7 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 		w.sizes = []string{space.RingWarning(streams), space.LimitWarning()}
 		w.ramDisk = mounts.RAMDiskWarning(w.directory, w.ramDiskMB)
 		w.stored, w.largest = CountStored(m.Machine()), largestStream(m.Machine())
+		w.noSenders = noSendersWarning(m.Machine())
 		w.accounts = nil // earlier statuses keep their list
 		for _, a := range m.Machine().AccountsWithStreams() {
 			w.accounts = append(w.accounts, cmp.Or(a.Name(), server.DEFAULT_GLOBAL_ACCOUNT))
@@ -62,8 +67,27 @@ func (w *streamWatch) describe(s *nodestatus.Status, m *member.Member) {
 	}
 	s.StreamAccounts = w.accounts
 	nodestatus.AddWarnings(s, health.HiddenStreams, w.hidden...)
+	nodestatus.AddWarnings(s, health.NoSenders, w.noSenders)
 	nodestatus.AddWarnings(s, health.StoreSize, w.sizes...)
 	nodestatus.AddWarnings(s, health.RAMDisk, w.ramDisk)
+}
+
+// noSendersWarning is about the streams whose key a release without that feature has stored as plain text. It is "" without one.
+func noSendersWarning(m *machine.Machine) string {
+	if m.GuardsSenders() {
+		return ""
+	}
+	asking := slices.DeleteFunc(slices.Clone(m.Streams()), func(s *machine.Stream) bool { return !machine.AsksForSenders(s.Config()) })
+	if len(asking) == 0 {
+		return ""
+	}
+	others := ""
+	if len(asking) > 1 {
+		others = fmt.Sprintf(" (and %d more)", len(asking)-1)
+	}
+	return fmt.Sprintf("stream %q of account %s%s records no senders, because its metadata %s needs cluster level %d; "+
+		"upgrade all members, and run `holdfast upgrade --finalize`",
+		asking[0].Name(), cmp.Or(asking[0].Account().Name(), server.DEFAULT_GLOBAL_ACCOUNT), others, machine.RecordSenderKey, feature.Senders)
 }
 
 // fullStore measures the disk anew, because another program can fill it between two checks.
