@@ -75,7 +75,7 @@ func SenderOf(block []byte) Sender {
 	return sender
 }
 
-// String describes the sender to a person, as in "anna", "sensors (client freezer1)" or "bridge plant at shop1".
+// String describes the sender to a person, as in "anna" or "bridge plant at shop1".
 // It leaves out the client ID, which proves nothing. It is empty for the zero value.
 func (s Sender) String() string {
 	text := s.User

@@ -98,7 +98,7 @@ func (s *socket) MayReceive(_, _, _ string) bool        { return true }
 func (s *socket) Release(cost int)                      { s.cost -= cost }
 
 // A simulated connection counts as one with TLS, has no rate limit, and routes at once. Only Send says that it is behind.
-func (s *socket) MemoryBytes() int64              { return device.ConnectionBytes }
+func (s *socket) MemoryBytes() int64              { return mqttdevice.ConnectionBytes }
 func (s *socket) RateLimit() mqttdevice.RateLimit { return mqttdevice.RateLimit{} }
 func (s *socket) Admit(int) bool                  { return true }
 func (s *socket) Space() int                      { return math.MaxInt }
