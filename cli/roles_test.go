@@ -192,9 +192,17 @@ func testReadRole(t *testing.T, s *secureSite) {
 
 	c.mayNotPublish(t, "orders.new")
 	for _, other := range []string{"worker", "audit"} {
-		for _, format := range []string{"API.CONSUMER.MSG.NEXT.ORDERS.%s", "API.CONSUMER.DELETE.ORDERS.%s", "API.CONSUMER.CREATE.ORDERS.%s",
-			"API.CONSUMER.CREATE.ORDERS.%s.orders.a", "API.CONSUMER.DURABLE.CREATE.ORDERS.%s"} {
-			c.mayNotPublish(t, "$JS."+fmt.Sprintf(format, other))
+		request := func(format, body string) *nats.Msg {
+			return sure(c.Request("$JS.API.CONSUMER."+fmt.Sprintf(format, other), []byte(body), generous))
+		}
+		equal(t, "the status of a pull from "+other, request("MSG.NEXT.ORDERS.%s", "").Header.Get("Status"), "403")
+		create := fmt.Sprintf(`{"stream_name": "ORDERS", "config": {"durable_name": %q, "filter_subject": "orders.a"}}`, other)
+		for format, body := range map[string]string{
+			"DELETE.ORDERS.%s": "", "CREATE.ORDERS.%s": create, "CREATE.ORDERS.%s.orders.a": create, "DURABLE.CREATE.ORDERS.%s": create,
+		} {
+			if response := string(request(format, body).Data); !strings.Contains(response, `"code":403`) {
+				t.Errorf("the response to %s for %s is %s, want error 403", format, other, response)
+			}
 		}
 	}
 	c.mayNotSubscribe(t, "deliver.orders", "_REPLY.worker.>")

@@ -191,7 +191,8 @@ func TestACutExportDoesNotLookComplete(t *testing.T) {
 	for reason, cut := range map[string]func(*rig, jetstream.Stream){
 		"messages were removed": func(r *rig, s jetstream.Stream) { must(r.t, s.DeleteMsg(r.t.Context(), 60)) },
 		"deleted or replaced":   func(r *rig, _ jetstream.Stream) { must(r.t, r.connect("admin").DeleteStream(r.t.Context(), "R")) },
-		"may not read stream":   func(r *rig, _ jetstream.Stream) { r.reload(listens+admin+user("reader", "read = ['OTHER']"), "") },
+		// The NATS server and the front end follow a reload one after the other, so either may be the first to refuse.
+		"may not": func(r *rig, _ jetstream.Stream) { r.reload(listens+admin+user("reader", "read = ['OTHER']"), "") },
 	} {
 		t.Run(reason, func(t *testing.T) {
 			r := start(t, listens+admin+reader, "")
