@@ -96,7 +96,7 @@ func TestLibreOfficeOpensBothFormsOfAnExport(t *testing.T) {
 			}
 			for i, c := range cases {
 				row := rows[1+i]
-				want := []string{row[0], "readings.kühlraum", "admin", "", fmt.Sprint("the number ", 1+i), row[0], c.want}
+				want := []string{row[0], "readings.kühlraum", "admin", fmt.Sprint("the number ", 1+i), row[0], c.want} // the client is empty
 				if !slices.Equal(row, want) {
 					t.Errorf("%q becomes %q, want %q", c.payload, row, want)
 				}

@@ -40,7 +40,7 @@ export async function streamView(route, stream, chosen = "messages") {
   const links = [...tabs.keys()].filter((each) => each !== "silent" || expectsMessages).map((each) => tab(link(["streams", stream, each], {}, each), each === chosen));
   return {
     title: stream,
-    live: !!route.query.live,
+    live: !!route.query.live || chosen === "silent",
     content: [
       heading([link(["streams"], {}, "Streams")], name(stream), publishButton(config.subjects?.[0]?.replace(/[*>].*/, "") ?? "")),
       figures(["Messages", exact(state.messages)], ["Size", bytes(state.bytes)], ["Sequences", state.messages ? `${state.first_seq} – ${state.last_seq}` : "none"],
