@@ -1,7 +1,7 @@
 // Publishes a message with retries, and consumes it. docs/develop/applications.md describes the
 // variables and the stream ORDERS that it needs.
 //
-//   npm install @nats-io/transport-node@3.3.1 @nats-io/jetstream@3.3.1
+//   npm install @nats-io/transport-node@3.5.0 @nats-io/jetstream@3.5.0
 //   node orders.mjs
 //
 // With Deno, run `deno run --allow-env --allow-net --allow-read orders.mjs` instead of node.
