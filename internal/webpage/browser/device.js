@@ -16,7 +16,7 @@ export class Device {
   /** @param {number} port */
   constructor(port) {
     this.socket = connect(port, host).setNoDelay();
-    this.socket.on("error", () => this.socket.destroy()).on("data", (chunk) => {
+    this.socket.on("error", () => this.socket.destroy()).on("data", (/** @type {Buffer} */ chunk) => {
       this.#unread = Buffer.concat([this.#unread, chunk]);
       for (let size; (size = 2 + (this.#unread[1] ?? 0)) <= this.#unread.length; this.#unread = this.#unread.subarray(size)) this.#waiting.shift()?.();
     });

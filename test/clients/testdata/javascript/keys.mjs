@@ -12,6 +12,7 @@ const nc = await connect({
   pass: env.NATS_PASSWORD,
   inboxPrefix: `_REPLY.${env.NATS_USER}`,
 });
+// @ts-expect-error kv 3.4 brings its own older nats-core, whose types differ from those of the connection
 const bucket = await new Kvm(nc).open("settings");
 
 const first = await bucket.create("mode", "eco");
