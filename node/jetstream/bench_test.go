@@ -113,6 +113,26 @@ func BenchmarkCreateStream(b *testing.B) {
 	}
 }
 
+// BenchmarkInfoWithSubjects is the time for which a list of all subjects holds up the loop.
+func BenchmarkInfoWithSubjects(b *testing.B) {
+	for _, subjects := range []int{10_000, 100_000} {
+		b.Run(fmt.Sprint("subjects=", subjects), func(b *testing.B) {
+			f := newFixture(b)
+			f.createStream(orders())
+			f.bus.quiet = true
+			for i := range subjects {
+				if f.handle(&Message{Subject: fmt.Append(nil, "orders.", i)}); i%1000 == 999 {
+					f.run()
+				}
+			}
+			for b.Loop() {
+				f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "reply", "", `{"subjects_filter":">"}`)
+				f.run()
+			}
+		})
+	}
+}
+
 // BenchmarkDeliverWithoutAcks is a 128-byte message that an ordered consumer reads from a backlog.
 func BenchmarkDeliverWithoutAcks(b *testing.B) {
 	f := newFixture(b)

@@ -230,6 +230,18 @@ func TestStreamInfoCountsSubjects(t *testing.T) {
 	}
 }
 
+func TestStreamInfoListsSubjectsThatJSONMustEscape(t *testing.T) {
+	f := newFixture(t)
+	f.createStream(orders())
+	for _, subject := range []string{`orders."\<`, "orders.\xff", "orders.\xfe"} {
+		f.fill(subject, 1)
+	}
+	info := call[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", `{"subjects_filter":">"}`)
+	if got := info.State.Subjects; got[`orders."\<`] != 1 || got["orders.\ufffd"] != 1 || info.State.Msgs != 3 || info.Config.Name != "ORDERS" {
+		t.Errorf("got %+v", info.StreamInfo)
+	}
+}
+
 // A list of deleted messages that would hold up the others is refused before it is made.
 func TestStreamInfoListsSoManyDeletedMessages(t *testing.T) {
 	const details = `{"deleted_details":true}`

@@ -1,6 +1,9 @@
 package api
 
 import (
+	"cmp"
+	"encoding/json/jsontext"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/jetstream/internal/wire"
@@ -42,21 +45,33 @@ func (a *Service) streamInfo(r *call) any {
 		page, total := s.SubjectPage(body.SubjectsFilter, offset, server.JSMaxSubjectDetails)
 		if total > 0 {
 			resp.ApiPaged = server.ApiPaged{Total: total, Offset: offset, Limit: server.JSMaxSubjectDetails}
-			resp.State.Subjects = subjectMap(page)
+			return &infoWithSubjects{resp, stateWithSubjects{resp.State, page}}
 		}
 	}
 	return resp
 }
 
-func subjectMap(counts []machine.SubjectCount) map[string]uint64 {
-	if len(counts) == 0 {
-		return nil
-	}
-	m := make(map[string]uint64, len(counts))
+// infoWithSubjects is a stream's info that lists its subjects in the order of the store. With the map of
+// server.StreamState, filling and sorting a full page would hold up the loop for 100 ms.
+type infoWithSubjects struct {
+	*server.JSApiStreamInfoResponse
+	State stateWithSubjects `json:"state"`
+}
+
+type stateWithSubjects struct {
+	server.StreamState
+	Subjects subjectCounts `json:"subjects,omitempty"`
+}
+
+type subjectCounts []machine.SubjectCount
+
+// MarshalJSONTo writes an object with a member for each subject.
+func (counts subjectCounts) MarshalJSONTo(e *jsontext.Encoder) error {
+	err := e.WriteToken(jsontext.BeginObject)
 	for _, c := range counts {
-		m[c.Subject] = c.Messages
+		err = cmp.Or(err, e.WriteToken(jsontext.String(c.Subject)), e.WriteToken(jsontext.Uint(c.Messages)))
 	}
-	return m
+	return cmp.Or(err, e.WriteToken(jsontext.EndObject))
 }
 
 // pageOf returns the page of a list that begins at offset, and the numbers that describe the page.
