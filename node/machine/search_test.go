@@ -29,7 +29,7 @@ func covered(s *Stream, filters []string) (sequences []uint64, subjects []string
 func TestLookupsFindWhatALookAtEachMessageFinds(t *testing.T) {
 	asked := [][]string{
 		{"s.*.k0"}, {"s.*.k1"}, {"s.*.rare"}, {"*.3.*"}, {"s.5.>"}, {"s.2.k1"}, {"s.*.*"}, {"s.>"},
-		{"s.1.*", "s.*.k2"}, {"s.1.* s.*.k2"}, {"s.1.k0", "s.2.k0", "s.*.rare"},
+		{"s.1.*", "s.*.k2"}, {"s.1.* s.*.k2"}, {"s.1.k0", "s.2.k0", "s.*.rare"}, {"s.*.k0", "s.*.k1"},
 	}
 	steps := 150
 	if testing.Short() {
@@ -42,7 +42,7 @@ func TestLookupsFindWhatALookAtEachMessageFinds(t *testing.T) {
 		s := w.stream("S", func(c *server.StreamConfig) {
 			c.MaxMsgs, c.MaxMsgsPer = 5*msgindex.TallySequences, []int64{-1, -1, 40}[seed%3]
 		})
-		devices := []int{8, 400, 3000}[seed/2]
+		devices := []int{8, 400, 6000}[seed/2]
 		publish := func(count int) {
 			for i := range count {
 				subject := fmt.Sprintf("s.%d.k%d", r.IntN(devices), r.IntN(3))
@@ -151,6 +151,18 @@ func TestARepeatedCountDoesNotInspectUnchangedMessagesAgain(t *testing.T) {
 	expect(t, "pending later", s.Pending(5*span+201, "s.*.heat"), 5*span/2-99)
 }
 
+func TestARepeatedCountDoesNotInspectManySubjectsAgain(t *testing.T) {
+	const span = msgindex.TallySequences
+	w := newWorld(t)
+	s := filled(w, 6*span, order)
+	for range 5 {
+		expect(t, "pending", s.Pending(101, "s.*.paid"), 6*span/4-25)
+	}
+	fieldOf(peek(s, "messages.subjects.list").Index(2*span+1), "count").SetZero() // only a look at the subjects sees this
+	w.publishAll(s, "s.new.paid")
+	expect(t, "pending later", s.Pending(201, "s.*.paid"), 6*span/4-49)
+}
+
 func TestSearchesKeepWithinTheirMemory(t *testing.T) {
 	w := newWorld(t)
 	s := filled(w, 4000, order)
@@ -174,6 +186,7 @@ func BenchmarkWildcardBetweenPublishes(b *testing.B) {
 			do   func()
 		}{
 			{"next", func() { s.Next(1000, "s.*.paid") }},
+			{"pending", func() { s.Pending(1000, "s.*.paid") }},
 			{"last", func() { s.Last("*.7.paid") }},
 			{"next of a new filter", func() { s.Next(1000, fmt.Sprint("s.*.kind", turn)) }},
 			{"new consumer", func() {

@@ -18,12 +18,23 @@ func (s *Store) Pending(from uint64, filters []string) uint64 {
 		return s.CountFrom(from, nil)
 	}
 	found := s.search(filters...)
+	defer s.searches.keep(found) // the tally grows
+	if found.prefersTally(s.first) {
+		return s.index.CountIn(from, found.last, found.ids, &found.tally)
+	}
 	all, around, after := s.split(found.ids, from)
+	found.subjects, found.spent = all.subjects, found.spent+all.subjects
 	if around.distance(from) <= msgindex.TallySequences {
 		return after + s.countGroup(around, from, nil)
 	}
-	defer s.searches.keep(found) // the tally grows
 	return s.countGroup(all, from, &found.tally)
+}
+
+// prefersTally reports whether a count should leave the subjects aside. A full tally leaves about one span to
+// inspect, but filling it takes a look at each message. So the counts must have spent that much on the subjects.
+func (found *search) prefersTally(firstSeq uint64) bool {
+	first := max(found.first, firstSeq)
+	return found.subjects > msgindex.TallySequences && first <= found.last && found.spent > found.last-first
 }
 
 // CountFrom counts the live messages at or after from whose subject is in ids. Nil ids count all.
@@ -42,11 +53,12 @@ func (s *Store) CountFrom(from uint64, ids *idset.Set) uint64 {
 
 // group is a set of subjects, with the number of their messages and the bounds of their sequences.
 type group struct {
-	ids                   *idset.Set
-	messages, first, last uint64
+	ids                             *idset.Set
+	subjects, messages, first, last uint64
 }
 
 func (g *group) include(messages, first, last uint64) {
+	g.subjects++
 	g.messages, g.first, g.last = g.messages+messages, min(g.first, first), max(g.last, last)
 }
 

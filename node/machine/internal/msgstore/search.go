@@ -26,6 +26,8 @@ type search struct {
 	first, last uint64     // all messages of the subjects lie between these
 	cost        int        // the subjects that were inspected to find ids
 	tally       msgindex.Tally
+	// The subjects that Pending has inspected, when it last did so and in all.
+	subjects, spent uint64
 
 	charged int64 // its share of Searches.bytes
 }
