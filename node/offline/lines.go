@@ -95,6 +95,25 @@ func eachLine(from io.Reader, fn func(line *Line, offset, size int64) error) err
 	}
 }
 
+// decodeLine keeps no reference to the text.
+func decodeLine(text []byte) (line *Line, err error) {
+	if text[0] != '{' {
+		return nil, fmt.Errorf("it begins with %q, but an export has one JSON object per line", text)
+	}
+	if line = decodeExported(text); line == nil {
+		if line, err = decodeAnyForm(text); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case line.Stream == "":
+		return nil, errors.New("it names no stream")
+	case line.Config != nil && line.Config.Name != line.Stream:
+		return nil, fmt.Errorf("the stream is %q, but its configuration has the name %q; make them the same", line.Stream, line.Config.Name)
+	}
+	return line, nil
+}
+
 var knownMembers = jsonv2.RejectUnknownMembers(true)
 
 type writtenLine struct {
@@ -102,12 +121,9 @@ type writtenLine struct {
 	Time *writtenTime `json:"time"`
 }
 
-// decodeLine keeps no reference to the text.
-func decodeLine(text []byte) (*Line, error) {
-	if text[0] != '{' {
-		return nil, fmt.Errorf("it begins with %q, but an export has one JSON object per line", text)
-	}
-	// Strict decoding is faster, and takes the messages as Holdfast writes them. The lenient way decides on all else.
+// decodeAnyForm also reads a line with escapes, and one that another tool has rewritten.
+func decodeAnyForm(text []byte) (*Line, error) {
+	// Strict decoding is faster. The lenient way decides on all that it refuses.
 	var written writtenLine
 	if jsonv2.Unmarshal(text, &written, knownMembers) != nil || written.Config != nil {
 		written = writtenLine{}
@@ -117,15 +133,8 @@ func decodeLine(text []byte) (*Line, error) {
 			return nil, err
 		}
 	}
-	line := &written.Line
-	line.Time = (*time.Time)(written.Time)
-	switch {
-	case line.Stream == "":
-		return nil, errors.New("it names no stream")
-	case line.Config != nil && line.Config.Name != line.Stream:
-		return nil, fmt.Errorf("the stream is %q, but its configuration has the name %q; make them the same", line.Stream, line.Config.Name)
-	}
-	return line, nil
+	written.Line.Time = (*time.Time)(written.Time)
+	return &written.Line, nil
 }
 
 // writtenTime is a time as in RFC 3339, or as other tools rewrite it.
@@ -214,11 +223,15 @@ func (r *objectReader) object() ([]byte, error) {
 	}
 }
 
-// takePlainText takes the buffered bytes up to the next one that has a meaning within a string.
+// takePlainText takes buffered bytes up to the next one that has a meaning within a string.
 func (r *objectReader) takePlainText() {
-	plain, _ := r.from.Peek(min(r.from.Buffered(), maxLineBytes-len(r.text))) // buffered bytes cannot fail
-	if end := slices.IndexFunc(plain, func(c byte) bool { return c == '"' || c == '\\' || c == '\n' }); end >= 0 {
-		plain = plain[:end]
+	// The bound keeps a string with many escapes from being searched to its end for each.
+	const mostBytes = 512
+	plain, _ := r.from.Peek(min(r.from.Buffered(), mostBytes, maxLineBytes-len(r.text))) // buffered bytes cannot fail
+	for _, special := range [...]byte{'"', '\\', '\n'} {
+		if end := bytes.IndexByte(plain, special); end >= 0 {
+			plain = plain[:end]
+		}
 	}
 	r.text, r.offset = append(r.text, plain...), r.offset+int64(len(plain))
 	_, _ = r.from.Discard(len(plain))
