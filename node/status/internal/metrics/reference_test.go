@@ -111,7 +111,9 @@ func TestTheReferenceListsEveryMetric(t *testing.T) {
 			t.Errorf("the reference lacks %s", row)
 		}
 	}
-	for value := range pairs(`(?:reason|kind)="(\w+)"()`, page) {
+	// The page on the status has the kinds of findings, and a test of package health checks that.
+	withoutFindings := regexp.MustCompile(`(?m)^holdfast_finding.*`).ReplaceAllString(page, "")
+	for value := range pairs(`(?:reason|kind)="(\w+)"()`, withoutFindings) {
 		if !strings.Contains(text, "`"+value+"`") {
 			t.Errorf("the reference lacks the label value %s", value)
 		}
