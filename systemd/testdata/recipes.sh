@@ -66,7 +66,7 @@ mkdir -p vault/holdfast/n1 # this directory stands in for the backup server, and
 install /dev/stdin to-vault <<<$'#!/bin/sh\ncd "$1" && shift && exec "$@"'
 block backup.md 'rsync -a' | RSYNC_RSH=./to-vault follow
 next 2
-block backup.md 'holdfast backup -c' | follow
+block backup.md 'holdfast backup --file' | follow
 said 'wrote /var/backups/holdfast.backup'
 said 'the backup is complete and intact'
 next 3
