@@ -90,16 +90,18 @@ func (b *book) addSilenceChange(c silence.Change) {
 		return
 	}
 	text := fmt.Sprintf("several subjects of %s %s", stream, event.many) // the line has the count of the whole flood
+	earlier := b.lineOfFlood(flood)
+	isShared := earlier != nil || c.Count > 1
 	switch {
-	case c.Count == 1 && isNamed:
+	case !isShared && isNamed:
 		text = textOfOne(c.Named[0])
-	case c.Count == 1:
+	case !isShared:
 		text = fmt.Sprintf("a subject of %s no longer counts as silent since the restart", stream)
 	case len(c.Named) > 0:
 		text += fmt.Sprintf(", such as %.150q", c.Named[0].Subject)
 	}
 	l := b.occurrence(flood, fmt.Sprintf("%s; silent now: %d", text, c.Silent))
-	if earlier := b.lineOfFlood(flood); earlier != nil {
+	if earlier != nil {
 		earlier.Count, earlier.Last, earlier.Text, earlier.isSaved = earlier.Count+c.Count, l.Last, l.Text, false
 		return
 	}

@@ -58,7 +58,7 @@ func TestEachSilentSubjectHasItsEventsUntilTheyAreAFlood(t *testing.T) {
 01:01:02 subject "r.0" of stream "R" of account A has fallen silent; its last message arrived at 2027-01-04 01:00:00 UTC
 01:02:02 subject "r.0" of stream "R" of account A has returned; nothing had arrived since 2027-01-04 01:00:00 UTC
 01:03:02 subject "r.1" of stream "R" of account A no longer counts as silent, because its last message was removed; that message arrived at 2027-01-04 01:00:00 UTC
-01:03:12 subject "r.300" of stream "R" of account A has fallen silent; its last message arrived at 2027-01-04 01:00:00 UTC; silent now: 301 (301 times until 01:04:52)
+01:03:12 several subjects of stream "R" of account A have fallen silent, such as "r.300"; silent now: 301 (301 times until 01:04:52)
 01:06:52 subject "r.301" of stream "R" of account A has fallen silent; its last message arrived at 2027-01-04 01:00:00 UTC
 01:07:52 several subjects of stream "R" of account A have returned, such as "r.0"; silent now: 0 (302 times until 01:07:52)`)
 }
@@ -157,5 +157,20 @@ func TestEachSilenceOfASubjectKeepsItsLines(t *testing.T) {
 	r.run()
 	if began, ended := len(r.ofKind(events.SubjectSilent)), len(r.ofKind(events.SubjectReturned)); began != silences || ended != silences {
 		t.Errorf("%d silences have %d beginnings and %d ends", silences, began, ended)
+	}
+}
+
+func TestASharedLineSpeaksOfSeveralSubjects(t *testing.T) {
+	for reason, event := range silenceEvents {
+		r := newRig(t).run()
+		r.change(time.Minute, reason, subjects(0, 12), nil)
+		last := silence.Change{Name: readings, Reason: reason, Count: 1}
+		if reason != silence.Unknown {
+			last.Named = subjects(12, 1)
+		}
+		r.NoteSilences(&silence.Result{Changes: []silence.Change{last}})
+		if all := r.ofKind(event.kind); len(all) != 1 || all[0].Count != 13 || !strings.HasPrefix(all[0].Text, "several subjects") {
+			t.Errorf("reason %d: %+v", reason, all)
+		}
 	}
 }
