@@ -24,7 +24,8 @@ table has only the hash. In a right, %u stands for the user's name. The director
 gets the password, and a context for the nats command unless the user has only topics.
 In a directory from plain init, the command appends the tables to every member's file.
 Outside a site's directory, it changes the service's configuration in /etc/holdfast.
-It adds all users or none.
+It adds all users or none. Like Mosquitto, --stdin drops the spaces around a name and
+around a password.
 
 The users can log in after a deploy or a reload. To change their rights, edit their tables.`,
 		Example: `  holdfast user add sensor --publish 'readings.>'
