@@ -156,6 +156,7 @@ func TestRepeatingAFailedResendStoresNothingTwice(t *testing.T) {
 	for name, cfg := range map[string]jetstream.StreamConfig{
 		"a worker has taken the copy":    {Retention: jetstream.WorkQueuePolicy},
 		"the duplicate window has ended": {Duplicates: window},
+		"the copy is the newest value":   {MaxMsgsPerSubject: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -166,9 +167,9 @@ func TestRepeatingAFailedResendStoresNothingTwice(t *testing.T) {
 			js, c := r.connect("a"), r.as("a")
 			orders, dead := giveUp(js, cfg, 1)
 			c.expect(503, resend, `{"sequences": [1]}`)
-			if cfg.Duplicates == 0 {
+			if cfg.Retention == jetstream.WorkQueuePolicy {
 				must(t, orders.Purge(t.Context()))
-			} else {
+			} else if cfg.Duplicates > 0 {
 				wait.Until(t, timeout, "an ID that is newer than the copy's is forgotten", func() bool {
 					ack, err := js.Publish(t.Context(), "orders.new", nil, jetstream.WithMsgID("probe"))
 					must(t, err)
@@ -180,5 +181,52 @@ func TestRepeatingAFailedResendStoresNothingTwice(t *testing.T) {
 			c.expect(200, resend, `{"sequences": [1]}`)
 			equal(t, "new orders and dead letters", fmt.Sprint(js.messages(orders)-before, js.messages(dead)), "0 0")
 		})
+	}
+}
+
+// The rule: where a subject's last message is its value, a letter is sent only while no later message has come.
+func TestALetterNeverReplacesANewerValue(t *testing.T) {
+	t.Parallel()
+	// The user "blind" may read nothing of the original stream.
+	r := start(t, listens, `authorization { users: [{user: admin, password: p}, {user: blind, password: p,
+		permissions: {publish: {allow: ["$JS.API.STREAM.*.DEAD", "$JS.API.STREAM.MSG.*.DEAD", "$KV.>", "jobs.>", "queue.>", "log.>"]}}}] }`)
+	js := r.connect("admin")
+	js.bucket("settings")
+	js.create(jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"jobs.>"}, MaxMsgsPerSubject: 1})
+	js.create(jetstream.StreamConfig{Name: "QUEUE", Subjects: []string{"queue.>"}, MaxMsgsPerSubject: 1, Retention: jetstream.WorkQueuePolicy})
+	js.stream("LOG", "log.>")
+	dead := js.stream("DEAD", "dead")
+	letters := uint64(0)
+	for name, prefix := range map[string]string{"KV_settings": "$KV.settings.", "JOBS": "jobs.", "QUEUE": "queue.", "LOG": "log."} {
+		stream, err := js.Stream(t.Context(), name)
+		must(t, err)
+		for _, user := range []string{"admin", "blind"} {
+			for _, isReplaced := range []bool{false, true} {
+				key := fmt.Sprint(user, "-", isReplaced)
+				worker := js.consumer(name, jetstream.ConsumerConfig{
+					Durable: key, FilterSubject: prefix + key, AckWait: time.Hour, Metadata: map[string]string{"holdfast.dead_letter": "dead"},
+				})
+				put := func(value string) {
+					_, err := js.Publish(t.Context(), prefix+key, []byte(value))
+					must(t, err)
+				}
+				before := js.messages(dead)
+				put("old")
+				must(t, take(t, worker, 1)[0].Term())
+				wait.Until(t, timeout, "the dead letter is stored", func() bool { return js.messages(dead) > before })
+				letters++
+				status, value, left := 200, "old", before
+				if isReplaced {
+					put("new")
+				}
+				if isReplaced && name != "LOG" {
+					status, value, left = 409, "new", before+1
+				}
+				r.as(user).expect(status, resend, fmt.Sprintf(`{"sequences": [%d]}`, letters))
+				last, err := stream.GetLastMsgForSubject(t.Context(), prefix+key)
+				must(t, err)
+				equal(t, prefix+key+" and the letters", fmt.Sprint(string(last.Data), js.messages(dead)), fmt.Sprint(value, left))
+			}
+		}
 	}
 }

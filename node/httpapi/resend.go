@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -59,7 +60,16 @@ func (s resender) send(r *request, letter *message) error {
 	if s.copies[to][id] {
 		return nil
 	}
-	if err := storeCopy(r, to, copyOf(letter, to, id)); err != nil {
+	m := copyOf(letter, to, id)
+	if err := protectNewerValue(r, to, letter, m); err != nil {
+		return r.api.explain(err, false)
+	}
+	err = storeCopy(r, to, m)
+	if hasCode(err, server.JSStreamWrongLastSequenceErrF, server.JSStreamWrongLastSequenceConstantErr) {
+		return failf(http.StatusConflict, "stream %q has a newer message on %q, which the letter would replace; "+
+			"discard the letter, or publish its data yourself", to.stream, to.subject)
+	}
+	if err != nil {
 		return err
 	}
 	createdNow, err := checkReceiver(r, to, consumer)
@@ -109,6 +119,66 @@ func copyOf(letter *message, to destination, id string) *nats.Msg {
 	// After a transform, or in a copy of another stream, the stored subject may belong to a different stream.
 	m.Header.Set(jetstream.ExpectedStreamHeader, to.stream)
 	return m
+}
+
+// latest is the last message of a subject, in a stream where the next message replaces it.
+type latest struct {
+	seq           uint64 // 0 without a message
+	streamCreated time.Time
+}
+
+// keepsValues reports whether a subject's last message is all that counts in a stream.
+func keepsValues(config *server.StreamConfig) bool {
+	return config.MaxMsgsPer == 1 || strings.HasPrefix(config.Name, bucketPrefix) || strings.HasPrefix(config.Name, objectsPrefix)
+}
+
+// latestAt returns nil if a further message replaces nothing at the destination.
+func latestAt(r *request, to destination) (found *latest, err error) {
+	err = r.tryIfAllowed(streamInfoSubject(to.stream), func(r *request) error {
+		info, err := streamInfo(r, to.stream)
+		if err != nil || !keepsValues(&info.Config) {
+			return err
+		}
+		found = &latest{streamCreated: info.Created}
+		return r.tryIfAllowed(messageGetSubject(to.stream), func(r *request) error {
+			m, err := fetch(r, to.stream, server.JSApiMsgGetRequest{LastFor: to.subject})
+			if m != nil {
+				found.seq = m.Seq
+			}
+			return err
+		})
+	})
+	if !forbidden(err) {
+		return found, err
+	}
+	return inspect(r, func(a *machine.Account) *latest { // sending a letter again needs no permission to read its stream
+		s := a.Stream(to.stream)
+		if s == nil || !keepsValues(s.Config()) {
+			return nil
+		}
+		stored, _ := s.LastOfLiteral(to.subject)
+		return &latest{stored.Seq, s.Created()}
+	})
+}
+
+// protectNewerValue lets the stream refuse the copy m if that would replace a later message than the letter's original.
+func protectNewerValue(r *request, to destination, letter *message, m *nats.Msg) error {
+	last, err := latestAt(r, to)
+	if err != nil || last == nil {
+		return err
+	}
+	original, _ := strconv.ParseUint(letter.Headers.Get(letterPrefix+"Sequence"), 10, 64)
+	// All messages of a recreated stream are newer than the original.
+	if last.streamCreated.After(letter.Time) {
+		original = 0
+	}
+	expected := last.seq
+	if last.seq > original {
+		// That message may be the copy of an earlier attempt. The stream looks for its ID before it refuses.
+		expected = noRevision
+	}
+	m.Header.Set(jetstream.ExpectedLastSubjSeqHeader, strconv.FormatUint(expected, 10))
+	return nil
 }
 
 // storeCopy stores a message at its destination, under exactly that subject. If the user lacks the permission for the request
