@@ -584,3 +584,12 @@ func TestABridgeKeepsItsClientIDWhenItsBacklogIsDeleted(t *testing.T) {
 	r.run(2 * time.Second)
 	expect(t, "the client ID", r.status().ClientID, "first")
 }
+
+func TestDeletingItsSessionDoesNotHideTheOutageOfABridge(t *testing.T) {
+	r := newBridgeRig(t)
+	r.isDown = true
+	r.run(time.Minute)
+	r.broker.DeleteSession(mqttlog.BridgeSession("cloud"), func(error) {})
+	r.run(2 * time.Second)
+	expect(t, "a minute down", r.status().DownSeconds >= 60, true)
+}

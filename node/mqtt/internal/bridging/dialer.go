@@ -180,12 +180,16 @@ func (d *dialer) tick() {
 	}
 }
 
-// reset hangs up, and forgets all that the log lacks.
+// reset hangs up, and forgets all that the log lacks, except for the beginning of an outage.
 func (d *dialer) reset(why string) {
+	downSince := d.downSince
 	if d.line != nil {
+		if d.line.stage == lineUp {
+			downSince = d.site.ticks
+		}
 		d.line.hangUp(why)
 	}
-	d.dialState = dialState{downSince: d.site.ticks}
+	d.dialState = dialState{downSince: downSince}
 }
 
 // ended follows the end of the line. A connection that has worked is followed by the first address, and any other by the next one.
