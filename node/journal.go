@@ -26,9 +26,10 @@ import (
 const eventsFile = "events"
 
 func (n *Node) newJournal() *journal.Journal {
+	after := cmp.Or(n.config.FindingsAfter, statusbuilder.DefaultFindingsAfter)
 	return journal.New(journal.Options{
 		Member: n.config.Name, Status: n.board.Status, Logger: n.logger,
-		FindingsAfter: cmp.Or(n.config.FindingsAfter, statusbuilder.DefaultFindingsAfter),
+		FindingsAfter: after, WarningsAfter: after,
 		Clock: func() journal.Reading {
 			return journal.Reading{BootID: host.BootID(), Up: host.SinceBoot(), Date: time.Now(), IsVirtual: host.IsVirtual()}
 		},

@@ -132,6 +132,12 @@ func TestDeletionsAndPurgesAreEventsAndALoopTakesOneLine(t *testing.T) {
 		s.must(totals.Purge(ctx, jetstream.WithPurgeSubject(fmt.Sprint("$KV.totals.", i))))
 	}
 	s.must(totals.Purge(ctx, jetstream.WithPurgeSubject("$KV.totals.none")))
+	files, err := s.js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "files"})
+	s.must(err)
+	for range 2 { // the library purges the chunks of the replaced object
+		_, err = files.PutString(ctx, "firmware", "x")
+		s.must(err)
+	}
 	jobs, err := s.js.Stream(ctx, "JOBS")
 	s.must(err)
 	s.nextJob()

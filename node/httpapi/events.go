@@ -28,5 +28,5 @@ func isForeign(e *events.Event, account string) bool {
 		return e.Account != account
 	}
 	isNameless := e.Kind == events.NotServing || e.Kind == events.Refusing || slices.Contains(namelessKinds, e.Kind)
-	return e.Kind == events.LikelyCause || e.Severity != "" && !isNameless
+	return e.Kind == events.LikelyCause || e.Kind == events.Passed || e.Severity != "" && !isNameless
 }

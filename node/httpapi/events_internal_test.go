@@ -16,6 +16,7 @@ func TestAllAccountsSeeRefusalsButOnlyItsOwnTheirLikelyCause(t *testing.T) {
 		{events.Event{Kind: events.LikelyCause, Account: "A"}, false},
 		{events.Event{Kind: events.LikelyCause, Account: "B"}, true},
 		{events.Event{Kind: events.LikelyCause}, true},
+		{events.Event{Kind: events.Passed}, true},
 	} {
 		if isForeign(&c.event, "A") != c.isForeign {
 			t.Errorf("%+v", c)

@@ -20,6 +20,8 @@ const (
 	BackupDeleted   = "backup_deleted" // early, for lack of space
 	Restore         = "restore"
 	LikelyCause     = "likely_cause" // of a shortage; apart from its alarm, which all accounts may see
+	// Passed stands for a warning that has ended too soon to be recorded as one. Like that, it may name something of any account.
+	Passed = "passed"
 
 	// The leader records these requests once it has carried them out.
 	StreamDeleted   = "stream_deleted"

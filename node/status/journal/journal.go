@@ -43,6 +43,8 @@ type Options struct {
 	Status func() *nodestatus.Status // nil while the node has none
 	// FindingsAfter is how long a problem may take to show in the status.
 	FindingsAfter time.Duration
+	// WarningsAfter is how long a warning must last to be recorded as one. A deployment or a first start raises shorter ones.
+	WarningsAfter time.Duration
 	Logger        *slog.Logger
 }
 
@@ -74,7 +76,7 @@ type Journal struct {
 // New returns a journal in RAM, whose first event is the start.
 func New(options Options) *Journal {
 	j := &Journal{options: options, book: newBook(), isWatched: true, writeSoon: make(chan struct{}, 1), closing: make(chan struct{}),
-		watcher: watcher{settleTime: 2 * options.FindingsAfter}}
+		watcher: watcher{settleTime: 2 * options.FindingsAfter, warningsAfter: options.WarningsAfter}}
 	j.book.advance(options.Clock())
 	j.start = j.book.add(j.book.occurrence(key{Kind: events.Start}, "started"))
 	return j

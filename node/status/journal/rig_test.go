@@ -33,6 +33,8 @@ type rig struct {
 	keys   wal.Keys
 	status nodestatus.Status
 
+	warningsAfter time.Duration
+
 	now        time.Time // the true date
 	bootID     uint32
 	bootedAt   time.Time
@@ -52,7 +54,7 @@ func (r *rig) path() string { return r.places[0].Path }
 
 func (r *rig) create() {
 	r.Journal = New(Options{
-		Member: "n1", FindingsAfter: time.Minute, Logger: slog.New(slog.DiscardHandler),
+		Member: "n1", FindingsAfter: time.Minute, WarningsAfter: r.warningsAfter, Logger: slog.New(slog.DiscardHandler),
 		Status: func() *nodestatus.Status { return new(r.status) },
 		Clock:  func() Reading { return Reading{r.bootID, r.now.Sub(r.bootedAt), r.now.Add(r.clockError), r.isVirtual} },
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/health"
+	"holdfast/internal/sites/sitereport"
 	"holdfast/node/status/events"
 	"holdfast/node/status/findings"
 	"holdfast/node/status/nodestatus"
@@ -19,7 +20,8 @@ const connectTime = 10 * time.Second
 // watcher turns the changes of the status into lines.
 type watcher struct {
 	// settleTime is how long a member serves before it ends a line of which the status says nothing.
-	settleTime time.Duration
+	settleTime    time.Duration
+	warningsAfter time.Duration
 
 	last       *nodestatus.Status
 	firstAt    time.Duration // Up of the first status
@@ -37,10 +39,17 @@ type watcher struct {
 
 // problem is a problem of the status.
 type problem struct {
-	key       // follows from the present text
-	began key // of its line
+	key   // follows from the present text
+	began *onset
 	text  string
 	since time.Time // of a finding
+}
+
+// onset is the beginning of a problem, which outlasts the changes of its text.
+type onset struct {
+	key                   // of its line
+	up      time.Duration // the time since the boot
+	hasLine bool
 }
 
 // link is something that is up or down.
@@ -65,7 +74,7 @@ func (w *watcher) observe(b *book, s *nodestatus.Status) {
 
 	texts, unseenFor := map[key]string{}, map[key]time.Duration{}
 	for _, p := range w.problems {
-		texts[p.began] = p.text
+		texts[p.began.key] = p.text
 	}
 	var losses []*line
 	for _, l := range b.lines {
@@ -159,10 +168,9 @@ func linksOf(s *nodestatus.Status) []link {
 	return all
 }
 
-// observeProblems knows no kind of problem.
 func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]bool, endings map[key]ending) {
 	present := slices.Concat(problemsOf(s), w.refusals(s), w.sites.problems(b, s))
-	isPresent, began := map[key]bool{}, map[key]key{}
+	isPresent, began := map[key]bool{}, map[key]*onset{}
 	for _, p := range present {
 		isPresent[p.key] = true
 	}
@@ -179,19 +187,34 @@ func (w *watcher) observeProblems(b *book, s *nodestatus.Status, lasts map[key]b
 				began[p.key] = gone[at].began
 				gone = slices.Delete(gone, at, at+1)
 			} else {
-				began[p.key] = p.key
-				l := opening(b, p.key, p.text, b.now.Up)
-				l.Since, l.IsFirstLate = p.since, mayBeUnlisted(w.last, p.key)
-				b.add(l)
+				began[p.key] = &onset{key: p.key, up: b.now.Up}
 			}
 		}
 		p.began = began[p.key]
-		lasts[p.began] = true
+		lasts[p.began.key] = true
+		if !p.began.hasLine && w.deservesLine(b, p.began) {
+			p.began.hasLine = true
+			l := opening(b, p.began.key, p.text, p.began.up)
+			l.Since, l.IsFirstLate = p.since, mayBeUnlisted(w.last, p.key)
+			b.add(l)
+		}
 	}
 	for _, p := range gone {
-		endings[p.began] = ending{ofProblem: p.text}
+		endings[p.began.key] = ending{ofProblem: p.text}
+		if o := p.began; !o.hasLine && !lasts[o.key] {
+			o.hasLine = true
+			text := fmt.Sprintf("passed within %s: %s", sitereport.FormatAge(b.now.Up-o.up), p.text)
+			b.add(b.occurrence(keyOf(events.Passed, "", o.Account, o.Kind+" "+o.Subject), text))
+		}
 	}
 	w.problems = present
+}
+
+// deservesLine holds a warning back until it has lasted, unless it continues a line of an earlier run. A loss is final at
+// once, and the silence of a site has lasted before it becomes a warning.
+func (w *watcher) deservesLine(b *book, o *onset) bool {
+	mayPass := o.Severity == health.Warning && o.Kind != health.SilentSite && !slices.Contains(health.LossKinds, o.Kind)
+	return !mayPass || b.now.Up-o.up >= w.warningsAfter || slices.ContainsFunc(b.lines, func(l *line) bool { return l.IsOpen && l.key == o.key })
 }
 
 // formerText returns the index of the problem whose words have changed into those of p, or -1. Alarms and warnings have no

@@ -368,3 +368,35 @@ func TestASecondGapOfAStreamHasItsOwnTime(t *testing.T) {
 03:00:02 now: lacks sequences 7-5000
 03:00:04 started after a crash; it stopped some time after 03:00 UTC`)
 }
+
+func TestOnlyAWarningThatLastsOrReportsALossIsRecordedAsOne(t *testing.T) {
+	r := newRig(t)
+	r.warningsAfter = time.Minute
+	r.run()
+	show := func(seconds int, kind string, texts ...string) {
+		r.warn(kind, texts...)
+		for range seconds {
+			r.pass(time.Second)
+		}
+	}
+	show(4, health.Accounts, "n2 has other users")
+	show(1, health.Gap, "lacks sequences 1-2")
+	show(30, health.Source, "1 message behind")
+	show(31, health.Source, "7 messages behind")
+	r.halt()
+	r.run()
+	show(20, health.Source, "7 messages behind")
+	show(1, health.Source)
+	r.expect(`
+01:00:02 started
+01:00:07 passed within 4 s: n2 has other users
+01:00:07 lacks sequences 1-2
+01:00:08 ended, after 1 s: lacks sequences 1-2
+01:00:08 7 messages behind
+01:01:08 stopped in an orderly way
+01:01:10 started
+01:01:31 ended, after 83 s: 7 messages behind`)
+	if passed := r.ofKind(events.Passed); len(passed) != 1 || passed[0].Severity != "" || len(r.ofKind(health.Accounts)) > 0 {
+		t.Errorf("got %+v", passed)
+	}
+}

@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -57,6 +58,12 @@ func isPartial(body *server.JSApiStreamPurgeRequest) bool {
 	return body.Keep > 0 || body.Sequence > 0 || body.Subject != ""
 }
 
+// removesOneObject reports whether a purge is the one with which a library replaces or deletes an object. That is an ordinary write.
+func removesOneObject(s *machine.Stream, body *server.JSApiStreamPurgeRequest) bool {
+	store, isStore := strings.CutPrefix(s.Name(), "OBJ_")
+	return isStore && strings.HasPrefix(body.Subject, "$O."+store+".C.") && server.IsValidLiteralSubject(body.Subject)
+}
+
 // purgeStepOf is smaller than PurgeStep where each purged message concerns many consumers.
 func purgeStepOf(s *machine.Stream) uint64 { return max(1, PurgeStep/uint64(1+s.MostConcerned()/8)) }
 
@@ -67,7 +74,7 @@ func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStream
 	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	a.Batcher.Builder().PurgeStep(s.Incarnation(), step, body)
 	a.proposeWith(r, func(result *machine.Result) any {
-		if purged == 0 && result.Seq > 0 { // now, because this leader may not see the last step
+		if purged == 0 && result.Seq > 0 && !removesOneObject(s, &body) { // now, because this leader may not see the last step
 			a.recordRemoval(r, a.AccountName, frontend.Removal{Kind: frontend.StreamPartlyPurged, Stream: s.Name()})
 		}
 		purged += result.Seq
