@@ -7,6 +7,8 @@ import (
 	"path"
 	"strings"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/internal/webpage"
 	"holdfast/node/httpapi/listener"
 	"holdfast/node/httpapi/logins"
@@ -170,8 +172,10 @@ func (a *api) login(r *http.Request, from netip.Addr) (*logins.Session, func(), 
 	return a.Logins.Login(r.Context(), logins.Credentials{User: user, Password: password}, from)
 }
 
-// getUser lets the console check a login.
+// getUser lets the console check a login, and leave out the actions that the user's permissions forbid.
 func getUser(r *request) (any, error) {
 	status := r.api.Status()
-	return map[string]any{"user": r.User, "account": r.Account, "admin": r.IsAdmin(), "node": status.Name, "cluster": status.Cluster}, nil
+	var publish server.SubjectPermission
+	publish.Allow, publish.Deny = r.Permissions().Publish()
+	return map[string]any{"user": r.User, "account": r.Account, "admin": r.IsAdmin(), "publish": publish, "node": status.Name, "cluster": status.Cluster}, nil
 }

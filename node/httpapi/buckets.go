@@ -41,6 +41,10 @@ const previewBytes = 256
 
 // listKeys lists the keys of a bucket, with those that are deleted and still have their marker.
 func listKeys(r *request) (any, error) {
+	w, err := r.window()
+	if err != nil {
+		return nil, err
+	}
 	name := bucketPrefix + r.name("bucket")
 	stream, err := r.JS.Stream(r, name)
 	if err != nil {
@@ -50,7 +54,7 @@ func listKeys(r *request) (any, error) {
 		_, key, _ := strings.Cut(subject[len("$KV."):], ".")
 		return key
 	}
-	subjects, err := subjectsOf(r, name, "$KV.*.>", keyOf) // a mirror has the subjects of its origin
+	subjects, err := subjectsOf(r, w, name, "$KV.*.>", keyOf) // a mirror has the subjects of its origin
 	if err != nil {
 		return nil, err
 	}

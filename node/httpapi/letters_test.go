@@ -230,3 +230,23 @@ func TestALetterNeverReplacesANewerValue(t *testing.T) {
 		}
 	}
 }
+
+func TestLettersAreFoundByTheirOriginalSubjectAlsoWithoutTheirConsumer(t *testing.T) {
+	t.Parallel()
+	r := start(t, listens, "")
+	js, c := r.connect(""), r.as("")
+	orders, dead := giveUp(js, jetstream.StreamConfig{}, 3)
+	must(t, orders.DeleteConsumer(t.Context(), "w"))
+	equal(t, "the streams with dead letters", c.names("/v1/streams?kind=dead_letters"), "DEAD")
+	js.fill("dead.other")
+	for query, want := range map[string]int{
+		"subject=orders.*": 0, "original=true&subject=orders.*": 3, "original=true&order=newest&subject=orders.new": 3,
+		"original=true&subject=orders.old": 0, "original=true&subject=dead.orders": 3, "original=true&subject=orders.*&subject=dead.other": 4,
+	} {
+		equal(t, query, len(c.all("/v1/streams/DEAD/messages?limit=2&"+query, "seq")), want)
+	}
+	sheet := c.expect(200, "GET /v1/streams/DEAD/messages?format=csv&original=true&subject=orders.new", "").body
+	equal(t, "the lines of a spreadsheet", strings.Count(sheet, "\n"), 4)
+	must(t, dead.Purge(t.Context()))
+	equal(t, "the streams with dead letters", c.names("/v1/streams?kind=dead_letters"), "")
+}

@@ -73,9 +73,12 @@ func consumerNames(a *machine.Account, stream string) (names []string) {
 	return names
 }
 
-// letterStreams returns the sorted names of the streams that get dead letters.
+// letterStreams returns the sorted names of the streams that have or get dead letters.
 func letterStreams(a *machine.Account) (names []string) {
 	for _, s := range a.Streams() {
+		if s.HasLetters() {
+			names = append(names, s.Name())
+		}
 		for _, c := range s.Consumers() {
 			if name := letterStream(c); name != "" {
 				names = append(names, name)

@@ -160,7 +160,7 @@ func listMessages(r *request) (any, error) {
 		return true
 	}}
 	switch {
-	case len(which.filters) > 1 || !which.since.IsZero() || !which.until.IsZero():
+	case len(which.filters) > 1 || which.byOriginal || !which.since.IsZero() || !which.until.IsZero():
 		err = w.scan(which, first, last, backward)
 	case backward:
 		err = w.backward(first, last)

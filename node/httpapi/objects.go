@@ -15,28 +15,52 @@ import (
 // maxLinks bounds the links that a download follows.
 const maxLinks = 4
 
+// searchedObjects bounds the objects that one page looks at. A deleted object keeps its subject.
+const searchedObjects = 5000
+
 // listObjects lists the objects of a store.
 func listObjects(r *request) (any, error) {
+	w, err := r.window()
+	if err != nil {
+		return nil, err
+	}
 	name := objectsPrefix + r.name("bucket")
 	stream, err := r.JS.Stream(r, name)
 	if err != nil {
 		return nil, err
 	}
-	subjects, err := subjectsOf(r, name, "$O.*.M.*", func(subject string) string {
+	subjects, err := subjectsOf(r, window{w.offset, searchedObjects, w.match}, name, "$O.*.M.*", func(subject string) string {
 		decoded, _ := base64.URLEncoding.DecodeString(subject[strings.LastIndexByte(subject, '.')+1:])
 		return string(decoded)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return lastOfEach(r, stream, subjects, func(_ subjectRow, m *jetstream.RawStreamMsg) *jetstream.ObjectInfo {
-		var info jetstream.ObjectInfo
-		if json.Unmarshal(m.Data, &info) != nil || info.Deleted {
-			return nil
+	p := page[*jetstream.ObjectInfo]{Items: []*jetstream.ObjectInfo{}, Next: subjects.Next}
+	for at := 0; at < len(subjects.Items); {
+		// One object more than the limit shows that a page follows. It can only be the last of a part.
+		end := min(at+w.limit+1-len(p.Items), len(subjects.Items))
+		part, err := lastOfEach(r, stream, page[subjectRow]{Items: subjects.Items[at:end]}, presentObject)
+		if err != nil {
+			return nil, err
 		}
-		info.ModTime = m.Time
-		return &info
-	})
+		p.Items, at = append(p.Items, part.Items...), end
+		if len(p.Items) > w.limit {
+			p.Items, p.Next = p.Items[:w.limit], w.offset+end-1
+			break
+		}
+	}
+	return p, nil
+}
+
+// presentObject returns nil for a deleted object.
+func presentObject(_ subjectRow, m *jetstream.RawStreamMsg) *jetstream.ObjectInfo {
+	var info jetstream.ObjectInfo
+	if json.Unmarshal(m.Data, &info) != nil || info.Deleted {
+		return nil
+	}
+	info.ModTime = m.Time
+	return &info
 }
 
 // findObject returns the info of an object, and the name of its store. It follows links.

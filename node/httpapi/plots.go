@@ -25,5 +25,5 @@ func listBusiestClients(r *request) (any, error) {
 		return nil, err
 	}
 	defer endTurn()
-	return r.api.Clients.Rank(r, &nodestatus.ClientFilter{Account: r.Account, Limit: busiestClients})
+	return r.api.Clients.Rank(r, &nodestatus.ClientFilter{Account: r.Account, Limit: busiestClients, Averaged: true})
 }

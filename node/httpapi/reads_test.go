@@ -256,3 +256,36 @@ func TestLookingWritesNothing(t *testing.T) {
 	}
 	equal(t, "the last entry of the log", applied(), before)
 }
+
+func TestDeletedObjectsTakeNoPlaceOnAPage(t *testing.T) {
+	t.Parallel()
+	r := start(t, listens, "")
+	js, c := r.connect(""), r.as("")
+	store, err := js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: "files"})
+	must(t, err)
+	for name := range strings.SplitSeq("a b c D e F G h i j K l m n", " ") { // only those in upper case stay
+		_, err = store.PutString(t.Context(), strings.ToLower(name), "x")
+		must(t, err)
+		if name == strings.ToLower(name) {
+			must(t, store.Delete(t.Context(), name))
+		}
+	}
+	first := get[list](c, "/v1/objects/files?limit=2")
+	last := get[list](c, fmt.Sprint("/v1/objects/files?limit=2&offset=", first.Next))
+	equal(t, "the sizes of the pages, and the third", fmt.Sprint(len(first.Items), len(last.Items), last.Next), "2 2 0")
+	equal(t, "the objects", c.names("/v1/objects/files?limit=3"), "d f g k")
+}
+
+func TestASearchIgnoresThePrefixOfABucketsStream(t *testing.T) {
+	t.Parallel()
+	r := start(t, listens, "")
+	js, c := r.connect(""), r.as("")
+	for _, name := range []string{"valves", "jobs", "files"} {
+		js.bucket(name)
+		_, err := js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: name})
+		must(t, err)
+	}
+	equal(t, "buckets", c.names("/v1/streams?kind=kv&match=v"), "KV_valves")
+	equal(t, "object stores", c.names("/v1/streams?kind=objects&match=j"), "OBJ_jobs")
+	equal(t, "a stream's name", c.names("/v1/streams?kind=kv&match=KV_j"), "KV_jobs")
+}

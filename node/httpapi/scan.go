@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/header"
 	"holdfast/node/httpapi/internal/readings"
 	"holdfast/node/machine"
 )
@@ -30,17 +31,23 @@ var (
 type scan struct {
 	*request
 	selection
-	covers      func(subject string) bool
-	identity    string // of the stream
-	first, last uint64 // no selected row lies outside these sequences
+	// The scan reads the messages whose subjects match searched. selects then decides by the filters of the selection.
+	searched        []string
+	covers, selects func(subject string) bool
+	identity        string // of the stream
+	first, last     uint64 // no selected row lies outside these sequences
 	// mustBeWhole makes forward fail if a message is removed before it is read.
 	mustBeWhole bool
 }
 
 // openScan waits until this node has the leader's messages.
 func openScan(r *request, which selection) (*scan, error) {
-	covers, _ := machine.Covering(which.filters)
-	s := scan{request: r, selection: which, covers: covers}
+	s := scan{request: r, selection: which, searched: which.filters}
+	if which.byOriginal {
+		s.searched = []string{">"}
+	}
+	s.covers, _ = machine.Covering(s.searched)
+	s.selects, _ = machine.Covering(which.filters)
 	if err := authorizeRead(r, s.stream); err != nil {
 		return nil, err
 	}
@@ -78,7 +85,7 @@ func authorizeRead(r *request, stream string) error {
 type slice struct {
 	rows   []readings.Row
 	next   uint64 // the sequence at which to continue
-	read   uint64 // the number of messages that match the filters, whatever their time
+	read   uint64 // the number of messages that were searched for, whatever their time
 	toRead uint64 // the same up to the end of the scan, if it was asked for
 }
 
@@ -139,7 +146,7 @@ func (s *scan) readSlice(from, last uint64, counts bool) (*slice, error) {
 		}
 		part := s.readOnLoop(stream, from, last)
 		if counts { // in the same turn, because a full stream loses its first messages all the time
-			part.toRead = stream.Pending(from, s.filters...) - stream.Pending(last+1, s.filters...)
+			part.toRead = stream.Pending(from, s.searched...) - stream.Pending(last+1, s.searched...)
 		}
 		return &part
 	}
@@ -150,9 +157,21 @@ func (s *scan) readSlice(from, last uint64, counts bool) (*slice, error) {
 	case part == nil:
 		return nil, errReplaced
 	case len(part.rows) > 0:
-		return part, authorizeRead(s.request, s.stream)
+		err = authorizeRead(s.request, s.stream)
 	}
-	return part, nil
+	if hasCode(err, server.JSStreamNotFoundErr) {
+		return nil, errReplaced
+	}
+	return part, err
+}
+
+// wants takes a message that the scan has searched for.
+func (s *scan) wants(m *machine.Message) bool {
+	if !s.byOriginal {
+		return true
+	}
+	original := header.Value(m.Header, letterPrefix+"Subject")
+	return s.selects(string(m.Subject)) || len(original) > 0 && s.selects(string(original))
 }
 
 // readOnLoop stops before a message that is corrupt.
@@ -166,7 +185,7 @@ func (s *scan) readOnLoop(stream *machine.Stream, from, last uint64) slice {
 				break
 			}
 			row := readings.Row{Seq: stored.Seq, Arrival: time.Unix(0, stored.Stamp).UTC(), Header: m.Header}
-			if s.includes(row.Time()) { // the clones free the bytes that the store has read ahead
+			if s.includes(row.Time()) && s.wants(&m) { // the clones free the bytes that the store has read ahead
 				row.Subject, row.Header, row.Payload = string(m.Subject), bytes.Clone(m.Header), bytes.Clone(m.Payload)
 				row.MayBeForged = stream.MayHaveForgedSender(stored.Seq)
 				part.rows = append(part.rows, row)

@@ -13,7 +13,7 @@ import (
 
 const (
 	// selectionParameters are those that request.selection reads.
-	selectionParameters = "subject... since until"
+	selectionParameters = "subject... original since until"
 	maxFilters          = 16
 )
 
@@ -21,6 +21,8 @@ const (
 type selection struct {
 	stream  string
 	filters []string
+	// byOriginal lets the filters also select a dead letter by the subject of its original.
+	byOriginal bool
 	// A row's time is at or after since, and before until. A zero time is no limit.
 	since, until time.Time
 }
@@ -43,6 +45,14 @@ func (r *request) selection() (selection, error) {
 		return s, failf(http.StatusBadRequest, "subject is given more than %d times; use the wildcards * and >", maxFilters)
 	case len(s.filters) == 0:
 		s.filters = []string{">"}
+		return s, nil
+	}
+	if r.query("original") == "true" { // such a search reads every message, so it is only for streams of dead letters
+		streams, err := inspect(r, letterStreams)
+		if err != nil {
+			return s, err
+		}
+		s.byOriginal = slices.Contains(streams, s.stream)
 	}
 	for _, filter := range s.filters {
 		if err := checkStoredFilter(r, s.stream, filter); err != nil {

@@ -33,6 +33,11 @@ func listStreams(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A search is for the name of a bucket, unless it begins with the prefix that all their streams have.
+	prefix := map[string]string{"kv": bucketPrefix, "objects": objectsPrefix}[r.query("kind")]
+	if !strings.HasPrefix(w.match, strings.ToLower(prefix)) {
+		all = slices.DeleteFunc(all, func(name string) bool { return !strings.Contains(strings.ToLower(name[len(prefix):]), w.match) })
+	}
 	infos, err := fill(r, readable(r, all, w, streamInfoSubject), streamInfo)
 	if err != nil || r.query("activity") != "true" {
 		return infos, err

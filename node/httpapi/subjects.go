@@ -34,16 +34,16 @@ func listSubjects(r *request) (any, error) {
 	if err := checkStoredFilter(r, r.name("stream"), filter); err != nil {
 		return nil, err
 	}
-	return subjectsOf(r, r.name("stream"), filter, func(subject string) string { return subject })
+	w, err := r.window()
+	if err != nil {
+		return nil, err
+	}
+	return subjectsOf(r, w, r.name("stream"), filter, func(subject string) string { return subject })
 }
 
 // subjectsOf returns a page of the subjects that a filter covers. A page is cut from one block, so it may be short or
 // empty although another follows.
-func subjectsOf(r *request, stream, filter string, nameOf func(subject string) string) (page[subjectRow], error) {
-	w, err := r.window()
-	if err != nil {
-		return page[subjectRow]{}, err
-	}
+func subjectsOf(r *request, w window, stream, filter string, nameOf func(subject string) string) (page[subjectRow], error) {
 	endTurn, err := r.api.listings.take(r, r.User)
 	if err != nil {
 		return page[subjectRow]{}, err

@@ -133,3 +133,13 @@ func TestAFilterSelectsRetainedTopicsAndOneWatchedValue(t *testing.T) {
 		admin.expect(http.StatusBadRequest, "GET /v1/topics"+target, "")
 	}
 }
+
+func TestAWatchSaysThatAFifthHasEndedIt(t *testing.T) {
+	t.Parallel()
+	c := start(t, listens+"mqtt.listen = '127.0.0.1:0'\n", "").as("")
+	var began []bool
+	for _, filter := range []string{"a", "a", "b", "c", "d", "e", "e", "a"} {
+		began = append(began, get[clients.Watched](c, "/v1/topics/live?filter="+filter).Began)
+	}
+	equal(t, "the requests that begin a watch", fmt.Sprint(began), "[true false true true true true false true]")
+}

@@ -121,6 +121,9 @@ func (c *Consumer) StoredLetters() uint64 {
 	return max(own, min(own+unknown, letters.Stored))
 }
 
+// HasLetters reports whether the stream has dead letters that consumers have stored in it.
+func (s *Stream) HasLetters() bool { return s.ledger != nil && s.ledger.Letters.Count() > 0 }
+
 // OrphanedLetters yields the names of the stream and of each removed consumer whose dead letters this stream has, with
 // their number. They have no order.
 func (s *Stream) OrphanedLetters() iter.Seq2[[2]string, uint64] {

@@ -17,12 +17,17 @@ func (p Permissions) MayPublish(subject string) bool { return allows(p.publish, 
 // MayReceive reports whether a plain subscription of the user may get a message with that subject.
 func (p Permissions) MayReceive(subject string) bool { return allows(p.subscribe, subject) }
 
+// Publish returns the lists behind MayPublish, for a check in the console.
+func (p Permissions) Publish() (allow, deny []string) { return listsOf(p.publish) }
+
 // Subscribe returns the lists behind MayReceive, for a check at another member.
-func (p Permissions) Subscribe() (allow, deny []string) {
-	if p.subscribe == nil {
+func (p Permissions) Subscribe() (allow, deny []string) { return listsOf(p.subscribe) }
+
+func listsOf(permission *server.SubjectPermission) (allow, deny []string) {
+	if permission == nil {
 		return nil, nil
 	}
-	return p.subscribe.Allow, p.subscribe.Deny
+	return permission.Allow, permission.Deny
 }
 
 func allows(permission *server.SubjectPermission, subject string) bool {

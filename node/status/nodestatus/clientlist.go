@@ -89,6 +89,8 @@ type ClientFilter struct {
 	Match                                     string // a pattern for the name, with * and ?
 	WithLeft                                  bool   // also the clients that have left
 	Limit                                     int    // of rows; 0 for none
+	// Averaged gives the rates since the first such request within the last minute, instead of those of the last second.
+	Averaged bool
 }
 
 // CompilePattern returns the expression for a whole name that matches a pattern with * and ?.

@@ -75,6 +75,9 @@ func (l *Letters) count(from Origin, delta int64) {
 	}
 }
 
+// Count returns the number of all letters.
+func (l *Letters) Count() uint64 { return l.total }
+
 // WithOrigin returns the number of the letters whose origin is known.
 func (l *Letters) WithOrigin() uint64 { return l.total - l.unknown }
 

@@ -66,6 +66,7 @@ type Value struct {
 type Watch struct {
 	Values map[string]*Value // by subject
 	IsFull bool              // it has left out a subject
+	IsNew  bool              // the last Read has begun it
 
 	selection    Selection
 	subjectBytes int
@@ -81,7 +82,7 @@ type Table struct {
 func (t *Table) Read(s Selection) (*Watch, error) {
 	if at := slices.IndexFunc(t.watches, func(w *Watch) bool { return w.selection.equals(&s) }); at >= 0 {
 		w := t.watches[at]
-		w.idleSeconds = 0
+		w.idleSeconds, w.IsNew = 0, false
 		t.watches = append(slices.Delete(t.watches, at, at+1), w)
 		return w, nil
 	}
@@ -97,7 +98,7 @@ func (t *Table) Read(s Selection) (*Watch, error) {
 		}
 		t.watches = slices.Delete(t.watches, own[0], own[0]+1)
 	}
-	w := &Watch{Values: map[string]*Value{}, selection: s}
+	w := &Watch{Values: map[string]*Value{}, IsNew: true, selection: s}
 	t.watches = append(t.watches, w)
 	return w, nil
 }

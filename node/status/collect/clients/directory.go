@@ -52,12 +52,13 @@ type Directory struct {
 	Options
 	working chan struct{} // has a token for each question of another member
 	waiting sync.Map      // the number of a question gives the chan *frame for its response
-	sampler sampler
+	// sampler gives the present rates, and averager those of up to averageWindow.
+	sampler, averager sampler
 }
 
 // New returns the Directory of a member.
 func New(options Options) *Directory {
-	return &Directory{Options: options, working: make(chan struct{}, maxQuestions)}
+	return &Directory{Options: options, working: make(chan struct{}, maxQuestions), averager: sampler{keep: averageWindow}}
 }
 
 // Page is a part of the list of clients.

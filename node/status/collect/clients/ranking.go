@@ -49,7 +49,11 @@ func (d *Directory) check(filter *nodestatus.ClientFilter) error {
 }
 
 func (d *Directory) rankHere(filter *nodestatus.ClientFilter) (*nodestatus.ClientList, error) {
-	records, err := d.sampler.measure(func(skip func(*record)) ([]record, error) {
+	sampler := &d.sampler
+	if filter.Averaged {
+		sampler = &d.averager
+	}
+	records, err := sampler.measure(func(skip func(*record)) ([]record, error) {
 		return d.records(func(*record) bool { return true }, skip)
 	})
 	if err != nil {

@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +14,8 @@ const (
 	rateWindow = time.Second
 	// keepSamples is how long a sample serves further questions. An older one would give no present rate.
 	keepSamples = rateWindow * 3 / 2
+	// averageWindow is the longest time over which an average is measured.
+	averageWindow = time.Minute
 )
 
 // counter names counts that only grow. Those of one connection have its number, and an account unless the NATS server keeps them.
@@ -39,13 +43,14 @@ type reading struct {
 	heir   counter
 }
 
-func (s *sample) isRecent() bool { return s != nil && time.Since(s.at) <= keepSamples }
-
-// sampler takes rates from two samples. It reads and keeps nothing while nobody asks. The zero value is ready.
+// sampler takes rates from its oldest sample and a new one. It reads and keeps nothing while nobody asks. The zero value is
+// ready, and gives present rates.
 type sampler struct {
-	mu           sync.Mutex
-	older, newer *sample // at least rateWindow apart
-	forget       *time.Timer
+	keep time.Duration // how long a sample serves, if not keepSamples
+
+	mu      sync.Mutex
+	samples []*sample // the oldest first
+	forget  *time.Timer
 }
 
 // reader returns some connections, and shows all others to skip.
@@ -58,34 +63,35 @@ func (s *sampler) measure(read reader) ([]record, error) {
 	if s.forget != nil {
 		s.forget.Stop() // it would expire during the wait, and drop the new samples
 	}
-	defer s.forgetLater()
-	if !s.newer.isRecent() {
+	keep := cmp.Or(s.keep, keepSamples)
+	defer s.forgetAfter(keep)
+	s.samples = slices.DeleteFunc(s.samples, func(old *sample) bool { return time.Since(old.at) > keep })
+	if len(s.samples) == 0 {
 		_, first, err := takeSample(read, true)
 		if err != nil {
 			return nil, err
 		}
-		s.newer = first
+		s.samples = append(s.samples, first)
 	}
-	if !s.older.isRecent() {
-		time.Sleep(rateWindow - time.Since(s.newer.at))
-	}
-	isDue := time.Since(s.newer.at) >= rateWindow
+	oldest, newest := s.samples[0], s.samples[len(s.samples)-1]
+	time.Sleep(rateWindow - time.Since(oldest.at))
+	isDue := time.Since(newest.at) >= max(rateWindow, keep/4) // a sample has all connections, so only a few are kept
 	records, now, err := takeSample(read, isDue)
 	if err != nil {
 		return nil, err
 	}
 	if isDue {
-		s.older, s.newer = s.newer, now
+		s.samples = append(s.samples, now)
 	}
-	setRates(records, s.older, now)
+	setRates(records, oldest, now)
 	return records, nil
 }
 
-func (s *sampler) forgetLater() {
-	s.forget = time.AfterFunc(keepSamples, func() {
+func (s *sampler) forgetAfter(d time.Duration) {
+	s.forget = time.AfterFunc(d, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.older, s.newer = nil, nil
+		s.samples = nil
 	})
 }
 

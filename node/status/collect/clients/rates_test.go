@@ -85,7 +85,7 @@ func TestSamplesAreTakenAndKeptOnlyWhileSomebodyAsks(t *testing.T) {
 		ask(4, 0)
 		time.Sleep(time.Hour)
 		s.mu.Lock()
-		if s.older != nil || s.newer != nil {
+		if len(s.samples) > 0 {
 			t.Error("the samples are kept")
 		}
 		s.mu.Unlock()
@@ -114,4 +114,22 @@ func TestARateIsThatOfTheLastSecondWheneverSomebodyHasAskedBefore(t *testing.T) 
 			}
 		})
 	}
+}
+
+func TestAnAverageHasEveryBurstOfTheLastMinuteWhileSomebodyAsks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := &New(Options{}).averager, time.Now()
+		const silentAfter = 3 * time.Minute
+		read := func(func(*record)) ([]record, error) { // 1,000 messages every 5 s
+			return []record{sending(counter{number: 1}, 1000*uint64(min(time.Since(began), silentAfter)/(5*time.Second)))}, nil
+		}
+		for ; time.Since(began) < 5*time.Minute; time.Sleep(5300 * time.Millisecond) {
+			got, _ := s.measure(read)
+			rate, at := got[0].traffic.In.MessagesPerS, time.Since(began)
+			isSending, isForgotten := at > 5*time.Second && at < silentAfter, at > silentAfter+averageWindow
+			if isSending && (rate < 150 || rate > 230) || isForgotten && rate > 0 || len(s.samples) > 5 {
+				t.Fatalf("after %v: the rate is %v, from %d samples", at, rate, len(s.samples))
+			}
+		}
+	})
 }

@@ -38,6 +38,8 @@ type Watched struct {
 	Items []LastValue `json:"items"` // in the order of the topics
 	// Full is true if a member has left out topics.
 	Full bool `json:"full,omitempty"`
+	// Began is true if a member has begun its watch with this request, and so has no earlier values.
+	Began bool `json:"began,omitempty"`
 	// These name the members that do not watch: they do not respond, or have too many watches of other users.
 	Missing []string `json:"missing,omitempty"`
 	Busy    []string `json:"busy,omitempty"`
@@ -53,6 +55,7 @@ func (d *Directory) Watch(ctx context.Context, account string, q WatchQuery) Wat
 	for _, response := range responses {
 		part := response.Watched
 		all.Full = all.Full || part.Full
+		all.Began = all.Began || part.Began
 		all.Busy = append(all.Busy, part.Busy...)
 		for _, v := range part.Items {
 			if other, isKnown := byTopic[v.Topic]; !isKnown || v.Time.After(other.Time) {
@@ -76,7 +79,7 @@ func (d *Directory) watchHere(account string, q *WatchQuery) (*Watched, error) {
 		if errors.Is(err, watch.ErrBusy) {
 			return &Watched{Busy: []string{d.Name}}
 		}
-		part, at := &Watched{Full: w.IsFull}, streamstats.MomentOf(d.Clock)
+		part, at := &Watched{Full: w.IsFull, Began: w.IsNew}, streamstats.MomentOf(d.Clock)
 		for subject, v := range w.Values {
 			if q.Subject != "" && subject != q.Subject {
 				continue
