@@ -149,6 +149,8 @@ func TestARepeatedCountDoesNotInspectUnchangedMessagesAgain(t *testing.T) {
 	hide(s, 1, 5*span)
 	hide(s, 6*span+1, 9*span)
 	expect(t, "pending later", s.Pending(5*span+201, "s.*.heat"), 5*span/2-99)
+	c := w.consumer(s, server.ConsumerConfig{Durable: "c", FilterSubject: "s.*.heat", DeliverPolicy: server.DeliverByStartSequence, OptStartSeq: 5*span + 201})
+	expect(t, "waiting for a new consumer", c.position.Waiting(), 5*span/2-99)
 }
 
 func TestARepeatedCountDoesNotInspectManySubjectsAgain(t *testing.T) {
@@ -223,5 +225,25 @@ func BenchmarkPendingOfAFilter(b *testing.B) {
 				}
 			})
 		}
+	}
+}
+
+// BenchmarkScanForAFilter has no cache to help it: a consumer starts in the middle, and a reader finds no message.
+func BenchmarkScanForAFilter(b *testing.B) {
+	for _, messages := range []int{200_000, 2_000_000} {
+		w := newWorld(b)
+		s := filled(w, messages, reading)
+		w.publishAll(s, "s.1.alarm", "s.2.alarm")
+		heat, alarms := s.messages.Matching([]string{"s.*.heat"}), s.messages.Matching([]string{"s.*.alarm"})
+		b.Run(fmt.Sprint("count/messages=", messages), func(b *testing.B) {
+			for b.Loop() {
+				s.messages.CountFrom(uint64(messages/2), heat)
+			}
+		})
+		b.Run(fmt.Sprint("next/messages=", messages), func(b *testing.B) {
+			for b.Loop() {
+				s.messages.Index().NextIn(1, alarms)
+			}
+		})
 	}
 }

@@ -2,6 +2,7 @@
 package idset
 
 import (
+	"encoding/binary"
 	"iter"
 	"math/bits"
 	"slices"
@@ -44,6 +45,24 @@ func (s *Set) Has(id uint32) bool {
 	}
 	i := int(id/ChunkSize) - s.start
 	return uint(i) < uint(len(s.chunks)) && s.chunks[i] != nil && s.chunks[i][id%ChunkSize/64]&(1<<(id%64)) != 0
+}
+
+// Among is Has for up to 64 IDs at once, and returns a bit for each. They are packed as little-endian distances from base,
+// each with a width of up to 4 bytes. Four bytes must be readable at each of them.
+func (s *Set) Among(count int, packed []byte, width int, base uint32) (found uint64) {
+	if s == nil {
+		return 0
+	}
+	chunks, mask := s.chunks, uint32(uint64(1)<<(8*width)-1)
+	base -= uint32(s.start) * ChunkSize
+	for k := count - 1; k >= 0; k-- {
+		id := base + binary.LittleEndian.Uint32(packed[k*width:k*width+4])&mask
+		found <<= 1
+		if i := int(id / ChunkSize); i < len(chunks) && chunks[i] != nil {
+			found |= chunks[i][id%ChunkSize/64] >> (id % 64) & 1
+		}
+	}
+	return found
 }
 
 // All yields the IDs in ascending order. The caller may remove an ID that was already yielded.

@@ -309,10 +309,33 @@ func (b *block) previousOf(i int, id uint32) int {
 
 // nextIn returns the first live position at or after i whose subject is in ids.
 func (b *block) nextIn(i int, ids *idset.Set) int {
-	for i = b.nextAlive(i); i >= 0; i = b.nextAlive(i + 1) {
+	w := i>>6 + 1
+	for i = b.nextAlive(i); i >= 0 && i < w<<6; i = b.nextAlive(i + 1) { // most filters match a message nearby
 		if ids.Has(b.subjectAt(i)) {
 			return i
 		}
 	}
+	for ; w<<6 < b.count; w++ {
+		if found := b.wordIn(w, ids); found != 0 {
+			return w<<6 + bits.TrailingZeros64(found)
+		}
+	}
 	return -1
+}
+
+// wordIn returns a word of the liveness bitmap with only the positions whose subject is in ids. A scan for a wildcard
+// spends its time here.
+func (b *block) wordIn(w int, ids *idset.Set) (found uint64) {
+	left := b.alive[w]
+	if b.rows == nil && b.kept == nil && bits.OnesCount64(left) > 16 { // testing the dead ones too is faster then
+		c := &b.cols[columnSubject]
+		numbers, width := b.page[int(c.start)+w<<6*int(c.width):], int(c.width)
+		return left & ids.Among(bits.Len64(left), numbers, width, uint32(c.base))
+	}
+	for ; left != 0; left &= left - 1 {
+		if ids.Has(b.subjectAt(w<<6 + bits.TrailingZeros64(left))) {
+			found |= left & -left
+		}
+	}
+	return found
 }

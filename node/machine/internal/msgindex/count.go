@@ -81,11 +81,8 @@ func (b *block) countOf(begin, end int, id uint32) (n int) {
 // countIn is countOf for several subjects.
 func (b *block) countIn(begin, end int, ids *idset.Set) (n int) {
 	for w := begin / 64; w*64 < end; w++ {
-		for word := b.alive[w]; word != 0; word &= word - 1 {
-			if i := w*64 + bits.TrailingZeros64(word); begin <= i && i < end && ids.Has(b.subjectAt(i)) {
-				n++
-			}
-		}
+		before, behind := max(begin-w*64, 0), max((w+1)*64-end, 0)
+		n += bits.OnesCount64(b.wordIn(w, ids) >> before << before << behind)
 	}
 	return n
 }

@@ -38,7 +38,11 @@ func (found *search) prefersTally(firstSeq uint64) bool {
 }
 
 // CountFrom counts the live messages at or after from whose subject is in ids. Nil ids count all.
-func (s *Store) CountFrom(from uint64, ids *idset.Set) uint64 {
+func (s *Store) CountFrom(from uint64, ids *idset.Set) uint64 { return s.CountMatching(from, ids, nil) }
+
+// CountMatching is CountFrom for ids that Matching has just returned for the filters. If the count must inspect many
+// messages, it shares that work with the other counts for these filters.
+func (s *Store) CountMatching(from uint64, ids *idset.Set, filters []string) uint64 {
 	switch {
 	case from > s.last:
 		return 0
@@ -48,6 +52,9 @@ func (s *Store) CountFrom(from uint64, ids *idset.Set) uint64 {
 		return s.index.CountFrom(from)
 	}
 	_, around, after := s.split(ids, from)
+	if filters != nil && around.distance(from) > msgindex.TallySequences {
+		return s.Pending(from, filters)
+	}
 	return after + s.countGroup(around, from, nil)
 }
 

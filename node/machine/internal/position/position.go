@@ -133,13 +133,16 @@ func (p *Position) setWaiting(n uint64) {
 }
 
 // CountWaiting recounts the messages that are still to be delivered.
-func (p *Position) CountWaiting() {
+func (p *Position) CountWaiting() { p.countWaiting(nil) }
+
+// countWaiting takes the filters if Match has just found their subjects, and otherwise nil.
+func (p *Position) countWaiting(matched []string) {
 	p.watches = len(p.filters) > 0 || p.keys != nil || p.cursor > p.messages.LastSeq()+1
 	var ids *idset.Set
 	if len(p.filters) > 1 || len(p.filters) == 1 && !p.messages.Subjects().CoversAll(p.filters[0]) {
 		ids = p.matches
 	}
-	p.setWaiting(uint64(len(p.liveSkips())) + p.keys.Waiting() + p.messages.CountFrom(p.cursor, ids))
+	p.setWaiting(uint64(len(p.liveSkips())) + p.keys.Waiting() + p.messages.CountMatching(p.cursor, ids, matched))
 }
 
 // Recount makes a position without keys and acks current, after it was not told of some messages that came or went.

@@ -11,7 +11,7 @@ import (
 )
 
 // Start sets where a new consumer begins (consumer.selectStartingSeqNo of the
-// NATS server).
+// NATS server). The caller has just called Match.
 func (p *Position) Start(stream *server.StreamConfig) {
 	config := p.config
 	var at uint64
@@ -41,7 +41,7 @@ func (p *Position) Start(stream *server.StreamConfig) {
 	if len(p.skips) > 0 {
 		p.cursor = p.messages.LastSeq() + 1
 	}
-	p.CountWaiting()
+	p.countWaiting(p.filters)
 }
 
 func (p *Position) lastMatching() uint64 {
