@@ -62,7 +62,7 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 			return usagef("--in-place-of needs the new version in --config")
 		}
 		if overrides == (config.Overrides{}) && *original == "" && filepath.Base(file()) == site.ConfigFile && awaitsItsMachine(file()) {
-			site.WarnOfSecrets(cmd.OutOrStdout(), file())
+			site.WarnOfSecrets(cmd.OutOrStdout(), file(), nil)
 			return checkMembers(cmd.OutOrStdout(), []site.Member{{Dir: filepath.Dir(file())}})
 		}
 		if overrides.Mosquitto != "" {
@@ -96,7 +96,7 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 			return err
 		}
 		if t.overrides.Copy == "" && !unit.Reads(file()) { // a repository of /etc, as that of etckeeper, is meant to have secrets
-			site.WarnOfSecrets(cmd.OutOrStdout(), file())
+			site.WarnOfSecrets(cmd.OutOrStdout(), file(), cfg)
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), file(), "is valid")
 		return nil

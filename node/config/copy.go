@@ -54,6 +54,9 @@ func (c *Config) Origin() (file string, overrides Overrides) {
 // NeedsFilesOf reports whether a configuration names a file by a relative path that is missing beside it, and that lies
 // beside another configuration.
 func NeedsFilesOf(file, other string) bool {
+	if dir := filepath.Dir(other); !sitepath.Exists(dir) || sitepath.Same(dir, filepath.Dir(file)) {
+		return false // reading a large file takes long
+	}
 	return slices.ContainsFunc(readWhatIsThere(file).source.named, func(named sitepath.File) bool {
 		return !filepath.IsAbs(named.Name) && !sitepath.Exists(named.Path) && sitepath.IsFile(sitepath.Root(other).Find(named.Name).Path)
 	})

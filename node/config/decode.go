@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -49,9 +50,6 @@ type decoder struct {
 	// node's own settings, their texts stay exactly as they are written, and their mistakes do not make Peek fail.
 	api      bool
 	problems int
-
-	lastTable reflect.Type // see keysOf
-	lastKeys  []string
 }
 
 // table fills a struct from a TOML table. The caller reads the other keys.
@@ -75,16 +73,24 @@ func (d *decoder) table(path string, tree map[string]any, target reflect.Value, 
 	}
 }
 
-// keysOf returns the key of each field of a struct. A file may have thousands of tables of one type.
+// tableKeys caches keysOf, because a file may have thousands of tables of one type.
+var tableKeys sync.Map
+
+// keysOf returns the key of each field of a struct. The caller must not change the list.
 func (d *decoder) keysOf(table reflect.Type) []string {
-	if table != d.lastTable {
-		tag := "toml"
-		if d.api {
-			tag = "json"
-		}
-		d.lastTable, d.lastKeys = table, tomltext.Keys(table, tag)
+	type tagged struct {
+		table reflect.Type
+		tag   string
 	}
-	return d.lastKeys
+	of := tagged{table, "toml"}
+	if d.api {
+		of.tag = "json"
+	}
+	keys, isKnown := tableKeys.Load(of)
+	if !isKnown {
+		keys, _ = tableKeys.LoadOrStore(of, slices.Clip(tomltext.Keys(table, of.tag)))
+	}
+	return keys.([]string)
 }
 
 // hint returns the advice for an unknown key.

@@ -147,6 +147,10 @@ func secretsOf(configFile string) []string {
 	if err != nil {
 		return nil
 	}
+	return secretsIn(configFile, cfg)
+}
+
+func secretsIn(configFile string, cfg *config.Config) []string {
 	secrets, root := cfg.SecretFiles(), sitepath.Root(configFile)
 	for _, text := range natsTexts(root, cfg) {
 		for _, match := range natsSecret.FindAllStringSubmatch(text, -1) {
@@ -172,8 +176,14 @@ func (s *Site) Secrets() (paths []string) {
 }
 
 // WarnOfSecrets prints a line for each directory with a secret of one member's configuration that git would take.
-func WarnOfSecrets(out io.Writer, configFile string) {
-	warnOfSecrets(out, filepath.Join(filepath.Dir(configFile), ".."), secretsOf(configFile))
+// It reads the file if cfg is nil.
+func WarnOfSecrets(out io.Writer, configFile string, cfg *config.Config) {
+	siteDir := filepath.Join(filepath.Dir(configFile), "..")
+	if cfg == nil {
+		warnOfSecrets(out, siteDir, secretsOf(configFile))
+	} else {
+		warnOfSecrets(out, siteDir, secretsIn(configFile, cfg))
+	}
 }
 
 func warnOfSecrets(out io.Writer, siteDir string, secrets []string) {
