@@ -95,16 +95,23 @@ func eachLine(from io.Reader, fn func(line *Line, offset, size int64) error) err
 	}
 }
 
+// lineOptions accept what other tools make of a line, such as names in another case, but no unknown member.
+var lineOptions = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true))
+
 // decodeLine keeps no reference to the text.
-func decodeLine(text []byte) (line *Line, err error) {
+func decodeLine(text []byte) (*Line, error) {
 	if text[0] != '{' {
 		return nil, fmt.Errorf("it begins with %q, but an export has one JSON object per line", text)
 	}
-	if line = decodeExported(text); line == nil {
-		if line, err = decodeAnyForm(text); err != nil {
-			return nil, err
-		}
+	var written struct {
+		Line
+		Time *writtenTime `json:"time"`
 	}
+	if err := jsonv2.Unmarshal(text, &written, lineOptions); err != nil {
+		return nil, err
+	}
+	line := &written.Line
+	line.Time = (*time.Time)(written.Time)
 	switch {
 	case line.Stream == "":
 		return nil, errors.New("it names no stream")
@@ -112,29 +119,6 @@ func decodeLine(text []byte) (line *Line, err error) {
 		return nil, fmt.Errorf("the stream is %q, but its configuration has the name %q; make them the same", line.Stream, line.Config.Name)
 	}
 	return line, nil
-}
-
-var knownMembers = jsonv2.RejectUnknownMembers(true)
-
-type writtenLine struct {
-	Line
-	Time *writtenTime `json:"time"`
-}
-
-// decodeAnyForm also reads a line with escapes, and one that another tool has rewritten.
-func decodeAnyForm(text []byte) (*Line, error) {
-	// Strict decoding is faster. The lenient way decides on all that it refuses.
-	var written writtenLine
-	if jsonv2.Unmarshal(text, &written, knownMembers) != nil || written.Config != nil {
-		written = writtenLine{}
-		decoder := json.NewDecoder(bytes.NewReader(text))
-		decoder.DisallowUnknownFields()
-		if err := decoder.Decode(&written); err != nil {
-			return nil, err
-		}
-	}
-	written.Line.Time = (*time.Time)(written.Time)
-	return &written.Line, nil
 }
 
 // writtenTime is a time as in RFC 3339, or as other tools rewrite it.
