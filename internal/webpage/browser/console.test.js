@@ -38,6 +38,7 @@ visit.step("a stream's messages are found by page, subject, sequence and time", 
   await visit.both("streams", "tbody", "ORDERS");
   await follow(desk, "ORDERS");
   await visit.both("messages", firstRow, '"order":48319');
+  assert.match(await phone.locator(firstRow).innerText(), /\d\d:\d\d:\d\d/);
   await follow(desk, "Next page");
   await shows(desk, firstRow, '"order":48269');
   await desk.getByLabel("Order").selectOption("oldest");
@@ -61,6 +62,28 @@ visit.step("a stream's messages are found by page, subject, sequence and time", 
   await shows(desk, "pre", '"retention": "limits"');
 });
 
+visit.step("the lists follow the node by its clock, and keep typed text and the rows of a full page", async () => {
+  const page = await visit.open("streams", "operator");
+  await page.clock.setSystemTime(Date.now() - 3_600_000);
+  await page.getByLabel("Name", { exact: true }).and(page.locator("[name=match]")).fill("half typed");
+  await shop.js("STREAM.CREATE.NEWS", { name: "NEWS", subjects: ["news"] });
+  await shop.api("POST", "publish/news", "first");
+  await shows(page, "tr", /NEWS.*[3-9] seconds ago/);
+  assert.equal(await page.locator("input:focus").inputValue(), "half typed");
+  await follow(page, "NEWS");
+  await shows(page, firstRow, "first");
+  for (let i = 2; i <= 51; i++) await shop.api("POST", "publish/news", `item ${i}`);
+  await shows(page, firstRow, "item 51");
+  await shop.api("POST", "publish/news", "the latest");
+  await shows(page, "main", /Messages52.*There are newer messages/);
+  await shows(page, firstRow, "item 51");
+  await press(page, "Show them");
+  await shows(page, firstRow, "the latest");
+  await shop.js("STREAM.DELETE.NEWS", {});
+  await shows(page, "h1", "Not available");
+  await page.close();
+});
+
 visit.step("a consumer shows its position, its findings and its blocked keys", async () => {
   await follow(desk, "consumers");
   await visit.both("consumers", "tbody", "billing");
@@ -68,6 +91,7 @@ visit.step("a consumer shows its position, its findings and its blocked keys", a
   await shows(desk, "dl", /Delivered up to\s*message 3/);
   await visit.both("consumer", "h2", "Blocked keys: 3");
   await shows(desk, firstRow, /north\s*message 1/);
+  await shows(desk, ".note", "cannot give up a message here, because this consumer has no dead letters");
   await shows(desk, "pre", /"ack_wait": "\d+ (s|min|h)"/);
   await desk.goto(`${shop.url}/#/streams/ORDERS/consumers/billing`);
   await visit.both("findings", ".alarm", "dead letters");
@@ -93,7 +117,7 @@ visit.step("an administrator sees the verdict, all findings and the sites", asyn
   await shop.report("north", { alarms: [markup], deployment: "2026-05-01T12:00:00Z-ABCDEFGHIJ" });
   await follow(desk, "Overview");
   await shows(desk, ".health", /Serving, with \d findings.*All 3 members vote/);
-  await shows(desk, ".figures", /Published[\d<].*Disk full.*free/);
+  await shows(desk, ".figures", /Published to streams[\d<].*Disk full.*free/);
   await shows(desk, "tr", `northn1: ${markup}alarm–2026-05-01T12:00:00Z-ABCDEFGHIJ`);
   await visit.both("sites", "h2", "Sites: 1 alarm, 1 warning, 1 healthy"); // the shop reports to itself
   await shop.report("north", { verdict: "healthy" });
@@ -117,7 +141,13 @@ visit.step("the overview shows the rates of MQTT and each bridge", async () => {
 visit.step("dead letters are sent again and discarded, after a confirmation", async () => {
   await follow(desk, "Dead letters");
   await follow(desk, "DEAD");
+  await desk.getByLabel("Subjects, with").fill("orders.*.paid");
+  await press(desk, "Show");
+  await desk.waitForURL(/subject=orders/);
+  await desk.locator("main:not([aria-busy])").waitFor();
   for (const seq of [6, 3, 1]) await desk.getByLabel(`Select dead letter ${seq}`).check();
+  for (let renewals = 0; renewals < 2; renewals++) await desk.waitForResponse(/streams\/DEAD\/messages/);
+  assert.equal(await desk.locator("tbody :checked").count(), 3);
   await visit.both("letters", firstRow, "terminated: card declined");
   await press(desk, "Send again");
   await shows(desk, "dialog", "Send 3 dead letters again?");
@@ -174,6 +204,14 @@ visit.step("a stuck message is retried or given up, and a consumer is paused, af
   await shop.work("ORDERS", "billing", [""]);
   await until(async () => (await billing()).unacked[1].deliveries === 2); // the follower applies the delivery a moment later
 
+  // The first tap opens the dialog, and the second lands on its button.
+  const isHitAtOnce = await phone.getByRole("button", { name: "Give up" }).first().evaluate((/** @type {HTMLElement} */ opener) => {
+    opener.click();
+    const accept = document.querySelector("dialog .danger"), { x = 0, y = 0 } = accept?.getBoundingClientRect() ?? {};
+    return document.elementFromPoint(x + 10, y + 10) === accept;
+  });
+  assert.equal(isHitAtOnce, false);
+  await press(phone, "Cancel");
   await pressAt(97, "Give up");
   await press(desk, "Cancel");
   assert.equal((await billing()).num_ack_pending, 2);
@@ -222,6 +260,7 @@ visit.step("a consumer that has terminated messages says so", async () => {
 
 visit.step("a key is changed and deleted, but not over somebody else's change", async () => {
   await follow(desk, "Buckets");
+  await visit.both("buckets", "th", "Keyswith deleted ones");
   await follow(desk, "settings");
   await visit.both("keys", firstRow, markup);
   await follow(desk, "shops/north.opens");
@@ -231,17 +270,26 @@ visit.step("a key is changed and deleted, but not over somebody else's change", 
   await press(desk, "Continue");
   await shop.api("PUT", "kv/settings/shops/north.opens", "07:00\r\nclosed on Sundays");
   await press(desk, "Put");
-  await shows(desk, "dialog", "The key has another value now");
-  await desk.reload(); // the login stays
+  await shows(desk, "dialog", /09:00Its present value:07:00.*The key has another value now/s);
+  await shows(desk, "h2", "Value, revision 3");
+  if (process.env.SCREENSHOTS) await desk.screenshot({ path: join(process.env.SCREENSHOTS, "console-conflict.png") });
+  await press(desk, "Cancel");
+  assert.equal(await desk.getByLabel("Data").inputValue(), "09:00");
+  await press(desk, "Continue");
+  await press(desk, "Put");
+  await shows(desk, "h2", "Value, revision 4");
+  await shop.api("PUT", "kv/settings/shops/north.opens", "07:00\r\nclosed on Sundays");
+  await shows(desk, "h2", "Value, revision 5");
   await press(desk, "Put…");
   await desk.getByLabel("Data").fill("09:00\nclosed on Sundays");
   await press(desk, "Continue");
   await press(desk, "Put");
-  await shows(desk, "h2", "Value, revision 4");
+  await shows(desk, "h2", "Value, revision 6");
+  await desk.reload(); // the login stays
   assert.equal(await shop.api("GET", "kv/settings/shops/north.opens"), "09:00\r\nclosed on Sundays");
-  await follow(desk, "1");
-  await shows(desk, "pre", "08:00");
-  await follow(desk, "4");
+  await follow(desk, "3");
+  await shows(desk, "pre", "07:00");
+  await follow(desk, "6");
   await press(desk, "Delete…");
   await press(desk, "Delete");
   await shows(desk, firstRow, "deleted");
@@ -263,6 +311,7 @@ visit.step("a user who may see one stream gets a shared link, and nothing else",
   await shows(page, "pre", '"order": 48206');
   await follow(page, "Streams");
   await shows(page, "tbody tr:only-child", "ORDERS");
+  assert.equal(await page.getByRole("button", { name: "Publish…" }).count(), 0);
   await follow(page, "Dead letters");
   await shows(page, "main", "No stream that you may see");
   assert.equal(await page.getByRole("link", { name: "Overview" }).count(), 0);
@@ -273,17 +322,29 @@ visit.step("a user who may see one stream gets a shared link, and nothing else",
   assert.equal(await page.locator("main button").count(), 0);
   await page.goto(`${shop.url}/#/streams/DEAD`);
   await shows(page, "h1", "Not allowed");
-  await page.goto(`${shop.url}/#/streams/ORDERS`);
+  await press(page, "Log out");
+  await page.reload();
+  await shows(page, "h1", "Log in");
+});
+
+visit.step("a user gets only the buttons that its rights allow", async () => {
+  const page = await visit.open("streams", "clerk");
+  await shows(page, "h1", "Streams");
+  for (const [place, text] of Object.entries({
+    "streams/DEAD": "Original subject", "streams/DEAD/messages/4": "Reason", "buckets/settings": "Revision", "buckets/settings/shops%2Fnorth.opens": "History",
+    "streams/ORDERS": "Sequences",
+  })) {
+    await page.goto(`${shop.url}/#/${place}`);
+    await shows(page, "main", text);
+    const actions = await page.getByRole("button", { name: /Publish|Put|Delete|Send again|Discard/ }).allInnerTexts();
+    assert.deepEqual(actions, place === "streams/ORDERS" ? ["Publish…"] : [], place);
+  }
   await press(page, "Publish…");
   await page.locator("dialog").getByLabel("Subject").fill("orders.forbidden");
   await press(page, "Continue");
   await press(page, "Publish");
   await shows(page, "dialog", 'this user may not publish to "orders.forbidden"');
-  await press(page, "Cancel");
-  await press(page, "Cancel");
-  await press(page, "Log out");
-  await page.reload();
-  await shows(page, "h1", "Log in");
+  await page.close();
 });
 
 visit.step("the live view and a publish outlast the leader", async () => {

@@ -88,10 +88,11 @@ visit.step("the clients of all members are listed, and a session shows its queue
   await follow(desk, "Clients");
   await visit.both("clients", "tbody", "boiler-1");
   await shows(desk, firstRow, markup);
-  await shows(desk, "tr", /billingNATS · operatorconnected.*at n2/);
-  await shows(desk, "tr", /boiler-1MQTT · sensorconnected\d+ \w+ ago.*at n3[\d.]+ \/ s\d+ \w+ ago/);
+  await shows(desk, "tr", /billingNATS · operatorIn .*connected.*at n2/);
+  await shows(desk, "tr", /boiler-1MQTT · sensorIn .*connected\d+ \w+ ago.*at n3[\d.]+ \/ s\d+ \w+ ago/);
   await shows(desk, "tr", /laptop.*absent.*103 lostthe client has disconnected/);
   assert.match(await visit.phone.locator("tr", { hasText: "laptop" }).innerText(), /Ended \d+ \w+ ago: the client has disconnected/);
+  assert.match(await visit.phone.locator("tr", { hasText: "boiler-1" }).innerText(), /In [\d.]+ \/ s, out [\d.]+ \/ s/);
   await follow(desk, markup);
   await visit.both("client-markup", "tbody", `nothing/${markupLevel}`);
   await shows(desk, "dl", /Messages in122.*Messages out0.*Last message\d+ \w+ ago/);
@@ -201,9 +202,11 @@ visit.step("a topic leads to the plot of its readings", async () => {
   assert.ok(top < lines[0].top && lines[0].bottom < lines[1].top && lines[1].top < lines[1].bottom && lines[1].bottom < bottom, JSON.stringify(lines));
   await follow(desk, markup);
   await visit.both("plot-markup", ".legend", `${markup}7`);
+  await boiler.publish("plant/freezer/temperature", JSON.stringify({ celsius: -20, door: "", [markup]: 9 }));
+  await shows(desk, ".legend", `${markup}7 to 9`);
   await shows(desk, ".note", "leaves out 13 messages");
   await press(desk, "List");
-  await visit.both("senders", firstRow, "plant.freezer.temperaturesensor (client boiler-1)");
+  await visit.both("senders", firstRow, "sensor (client boiler-1)");
   await follow(desk, "16");
   await shows(desk, "dl", "Sendersensor (client boiler-1)");
 });
@@ -220,7 +223,7 @@ visit.step("a range of time is listed, and downloaded in the form of the browser
     await page.getByLabel("JSON fields").fill("celsius, door");
     const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Download")]);
     const file = readFileSync(await download.path(), "utf8");
-    assert.match(file, /^\ufefftime(.*\r\n){4}$/);
+    assert.match(file, /^\ufefftime(.*\r\n){5}$/);
     assert.match(file, row);
     assert.equal(download.suggestedFilename(), "READINGS.csv");
     await page.close();
@@ -231,6 +234,30 @@ visit.step("the page names the members whose devices it cannot follow", async ()
   const page = await visit.open("topics", "operator");
   await page.route(/\/v1\/topics\/live/, (route) => route.fulfill({ json: { items: [], busy: ["n2"], missing: ["n3"], full: true } }));
   await shows(page, "main", /narrower filter.*no response from n3.*too many filters at n2, so only the retained messages.*meters120 retained/);
+  await page.close();
+});
+
+visit.step("a watch keeps its filter, drops the label of a cleared value, and says what it lacks", async () => {
+  const page = await visit.open("topics?prefix=meters%2F", "operator");
+  const door = await Device.connect(cluster.member("n1"), "gate", "operator", false);
+  await page.getByLabel("Filter to watch").fill("yard/#");
+  await press(page, "Find");
+  await shows(page, "main", /This page has no retained or watched message.*NATS programs are not shown/);
+  for (const gate of ["north", "south"]) await door.retain(`yard/gates/${gate}`, "open");
+  for (const level of ["yard", "gates"]) await press(page, level);
+  await follow(page, "north");
+  await press(page, "Clear");
+  await press(page, "Clear message");
+  await shows(page, ".topic", /^southopenretained/);
+  assert.equal(await page.getByLabel("Filter to watch").inputValue(), "yard/#");
+  const headers = { Authorization: `Basic ${btoa("operator:p")}` };
+  await fetch(`${visit.url}/v1/retained?topic=yard/gates/south`, { method: "DELETE", headers });
+  await shows(page, ".topic", /^southopen\d/);
+  await until(async () => {
+    await Promise.all(["a", "b", "c", "d"].map((filter) => fetch(`${visit.url}/v1/topics/live?filter=${filter}`, { headers })));
+    return page.locator(".alarm", { hasText: "This watch has begun again" }).isVisible();
+  });
+  await door.leave();
   await page.close();
 });
 
@@ -257,6 +284,12 @@ visit.step("an administrator disconnects clients and deletes a session", async (
     await closed;
   }
   await shows(desk, "tbody", "an administrator has disconnected the client");
+  await shows(desk, ".top .badge", "gone");
+  await visit.phone.goto(`${visit.url}/#/clients`);
+  await shows(visit.phone, "tr", /boiler-1.*gone/);
+  boiler = await Device.connect(cluster.member("n3"), "boiler-1", "sensor", false);
+  await shows(desk, ".top .badge", "connected");
+  await shows(visit.phone, "tr", /boiler-1(?!.*gone).*connected\d/);
   await follow(desk, "Clients");
   await follow(desk, "laptop");
   await press(desk, "Delete session");

@@ -147,6 +147,7 @@ visit.step("the pointer reads a plot, and the hour has only its own events", asy
   const { x, y, width } = await desk.locator("#clients .grid").first().boundingBox() ?? assert.fail();
   await desk.mouse.move(x + (width * 31) / 32, y - 10);
   await shows(desk, "#mqtt .when", "no record at");
+  await desk.getByText("in which the node still ran").waitFor();
   const firstStart = desk.locator(".events li p", { hasText: /^started$/ });
   if (await desk.locator(".events .more").isVisible()) await desk.locator(".events .more").click();
   await firstStart.waitFor();

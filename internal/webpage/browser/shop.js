@@ -13,7 +13,7 @@ export const markup = "<img src=x onerror=alert(1)><script>alert(2)</script>";
 // The name of a stream or consumer can have no blank, slash or ">".
 export const markupName = `<img\u00a0src=x\u00a0onerror=alert(1)&amp;"'#?%${"W".repeat(80)}`;
 
-// Both users have the password "p".
+// All users have the password "p".
 export const hash = "$2a$04$GTQifQrmxXYzH9kBDb1FxO4cv6A53sQrsCHiNMXqQ9ZB4V2hlJ6Om";
 const tables = `
   [http]
@@ -26,6 +26,12 @@ const tables = `
   name = "reader"
   password_hash = "${hash}"
   read = ["ORDERS"]
+  [[user]]
+  name = "clerk"
+  password_hash = "${hash}"
+  read = ["ORDERS", "DEAD"]
+  read_buckets = ["settings"]
+  publish = ["orders.north.*"]
   [[stream]]
   name = "ORDERS"
   subjects = ["orders.>"]

@@ -103,7 +103,7 @@ export class Visit {
     for (const [suffix, page] of Object.entries({ "": desk, "-phone": phone })) {
       const width = page.viewportSize()?.width ?? 0;
       const fits = (/** @type {number} */ most) => document.documentElement.scrollWidth <= most && [...document.querySelectorAll(".rows")].every((rows) => rows.scrollWidth <= most);
-      if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `console-${picture}${suffix}.png`) });
+      if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `console-${picture}${suffix}.png`), fullPage: page === phone });
       assert.ok(await page.evaluate(fits, width), `${picture}${suffix} is too wide`);
       assert.equal(await page.locator("main :is(img, script, b)").count(), 0);
     }

@@ -1,6 +1,8 @@
 // Requests to the node. The tab keeps the login until it is closed, and sends it with each request. There is no cookie.
 
+import { readClock } from "./clock.js";
 import { address } from "./links.js";
+import { perVisit } from "./visit.js";
 
 /** @import { Params, Route, Seq } from "./types.js" */
 
@@ -46,6 +48,7 @@ export async function send(target, options) {
   const response = await fetch(`v1/${target}`, { ...options, headers, credentials: "omit" }).catch(() => {
     throw new Refusal(0, { error: options.method ? "the node did not respond, so the outcome is unknown" : "the node does not respond" });
   });
+  readClock(response);
   if (response.ok) return response;
   throw new Refusal(response.status, await response.json().catch(() => ({ error: `the node responds with status ${response.status}` })));
 }
@@ -61,13 +64,31 @@ export async function json(response) {
   return JSON.parse(await response.text(), keepDigits);
 }
 
+/** By their targets. */
+const forbidden = perVisit(() => /** @type {Map<string, Refusal>} */ (new Map()));
+
 /**
- * Gets the data of a view.
+ * Gets the data of a view. It makes a forbidden request only once in a visit, because the node logs each.
  * @param {Route} route
  * @param {Seq[]} names
  * @param {Params} params
  */
-export const get = async (route, names, params = {}) => json(await send(address(names, params), { signal: route.signal }));
+export async function read(route, names, params = {}) {
+  const target = address(names, params), refusal = forbidden(route).get(target);
+  if (refusal) throw refusal;
+  return send(target, { signal: route.signal }).catch((error) => {
+    if (error.status === 403) forbidden(route).set(target, error);
+    throw error;
+  });
+}
+
+/**
+ * Is read for JSON.
+ * @param {Route} route
+ * @param {Seq[]} names
+ * @param {Params} params
+ */
+export const get = async (route, names, params = {}) => json(await read(route, names, params));
 
 /** Returns a key with which the node recognises a repeated write. */
 export const idempotencyKey = () => `console-${crypto.getRandomValues(new BigUint64Array(2)).join("-")}`;

@@ -3,6 +3,7 @@
 import { h, name } from "../static/dom.js";
 import { bytes, count, duration, exact, plural, rate } from "../static/format.js";
 import { get, json, send } from "./api.js";
+import { secondsUntil } from "./clock.js";
 import { confirm } from "./dialogs.js";
 import { address, go, link, reload } from "./links.js";
 import { ago, badge, button, figures, heading, pager, search, set, tab, table, twoLines } from "./widgets.js";
@@ -87,6 +88,7 @@ export async function clientsView(route, isAdmin) {
       table(page.items, match || chosen ? "No client matches." : "There is no client that you may see.",
         ["Name", "half wraps", (c) => h("div", "",
           twoLines(link(["clients", c.id], {}, h("span", "clipped", titleOf(c))), [c.protocol.toUpperCase(), c.user].filter(Boolean).join(" · ")),
+          !!c.traffic && h("small", "on-phone", `In ${rate(c.traffic.in.messages_per_s)}, out ${rate(c.traffic.out.messages_per_s)}`),
           c.last_ended && h("small", "on-phone", `Ended ${ago(c.last_ended.ended)}: `, name(c.last_ended.reason ?? "")))],
         ["State", "", state],
         ["Since", "optional", (c) => ago(since(c))],
@@ -140,7 +142,7 @@ const deleteButton = (client, session) => button("Delete session", "", () => con
 /** @param {Session} session */
 function expiry({ expiry_seconds, expires }) {
   if (expiry_seconds === neverExpires) return "never";
-  if (expires) return `in ${duration(Math.max(0, Date.parse(expires) - Date.now()) / 1000)}`;
+  if (expires) return `in ${duration(Math.max(0, secondsUntil(expires)))}`;
   return expiry_seconds > 0 ? `after ${duration(expiry_seconds)} away` : "with the connection";
 }
 

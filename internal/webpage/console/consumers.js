@@ -126,7 +126,6 @@ export async function consumerView(route, stream, consumer, mayAct) {
   const bound = c.push_bound ? "subscribed" : "none";
   return {
     title: `${consumer} of ${stream}`,
-    live: true,
     content: [
       heading([link(["streams"], {}, "Streams"), link(["streams", stream, "consumers"], {}, name(stream))], name(consumer), state(c), mayAct && pauseButton(c)),
       h("div", "", ...findingCards(c.findings, { mayAct }),

@@ -7,6 +7,12 @@ import { button, errorText, field, form, set } from "./widgets.js";
 /** @import { Child } from "../static/dom.js" */
 
 /**
+ * Ignores the second tap of a double tap. That must not answer a question that the first one has brought up.
+ * @param {HTMLDialogElement} dialog
+ */
+const ignoreDoubleTap = (dialog) => dialog.animate({ pointerEvents: ["none", "none"] }, 600);
+
+/**
  * Opens a dialog with a form. It is removed when it closes.
  * @param {string} title
  * @param {Child[]} content
@@ -19,6 +25,7 @@ function open(title, content, accept, submit) {
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
   dialog.showModal();
+  ignoreDoubleTap(dialog);
   return dialog;
 }
 
@@ -59,6 +66,7 @@ export function confirm({ question, details, action, destroys, run, after }) {
       addEventListener("hashchange", () => announce(outcome), { once: true }); // after the router has cleared it
       after();
     } catch (error) {
+      ignoreDoubleTap(dialog);
       if (dialog.open) update(problem, errorText(error));
       else announce(errorText(error), "bad");
     }

@@ -1,13 +1,15 @@
 // Dead letters: why they were given up, and sending them again or discarding them.
 
-import { h, name, update } from "../static/dom.js";
+import { h, name } from "../static/dom.js";
 import { plural } from "../static/format.js";
 import { Refusal, json, send } from "./api.js";
 import { confirm } from "./dialogs.js";
 import { address, link, reload } from "./links.js";
+import { mayPublish } from "./rights.js";
+import { perVisit } from "./visit.js";
 import { button, set } from "./widgets.js";
 
-/** @import { Message, Seq } from "./types.js" */
+/** @import { Message, Route, Seq } from "./types.js" */
 
 /**
  * @param {Message} message
@@ -55,51 +57,61 @@ const destinations = (letters) =>
     .map((text) => h("li", "", name(text))));
 
 /**
+ * Returns the actions that the user may take on some of the letters.
+ * @param {Route} route
  * @param {string} stream
+ * @param {Message[]} letters
  * @param {() => Message[]} chosen
  * @param {() => void} after
  */
-export function letterButtons(stream, chosen, after) {
+export function letterButtons(route, stream, letters, chosen, after) {
   const resend = () => {
-    const letters = chosen();
+    const some = chosen();
     confirm({
-      question: `Send ${plural(letters.length, "dead letter")} again?`, action: "Send again", run: () => handle(stream, "resend", letters), after,
-      details: [h("p", "", "Each is stored in its original stream with its subject and headers, and is then removed here. Every consumer of that subject gets it."), destinations(letters)],
+      question: `Send ${plural(some.length, "dead letter")} again?`, action: "Send again", run: () => handle(stream, "resend", some), after,
+      details: [h("p", "", "Each is stored in its original stream with its subject and headers, and is then removed here. Every consumer of that subject gets it."), destinations(some)],
     });
   };
   const discard = () => {
-    const letters = chosen();
+    const some = chosen();
     confirm({
-      question: `Discard ${plural(letters.length, "dead letter")}?`, action: "Discard", destroys: true, run: () => handle(stream, "discard", letters), after,
+      question: `Discard ${plural(some.length, "dead letter")}?`, action: "Discard", destroys: true, run: () => handle(stream, "discard", some), after,
       details: [h("p", "", "This cannot be undone.")],
     });
   };
-  return [button("Send again", "primary", resend), button("Discard", "", discard)];
+  if (letters.length === 0 || !mayPublish(route, `$JS.API.STREAM.MSG.DELETE.${stream}`)) return [];
+  const maySend = letters.some((letter) => mayPublish(route, aboutLetter(letter, "Subject")));
+  return [...(maySend ? [button("Send again", "primary", resend)] : []), button("Discard", "", discard)];
 }
 
+/** The sequences of the letters that the user has picked. */
+const pickedIn = perVisit(() => /** @type {Set<Seq>} */ (new Set()));
+
 /**
- * Lets the user pick letters in a table.
+ * Lets the user pick letters in a table. It returns nothing if the user can do nothing with them.
+ * @param {Route} route
  * @param {string} stream
  * @param {Message[]} letters
+ * @param {() => void} redraw
  */
-export function selection(stream, letters) {
-  const checkbox = (/** @type {string} */ label) => /** @type {HTMLInputElement} */ (set(h("input", ""), { type: "checkbox", "aria-label": label }));
-  const boxes = new Map(letters.map((letter) => [letter, checkbox(`Select dead letter ${letter.seq}`)]));
-  const all = checkbox("Select all dead letters of this page"), summary = h("span", "muted");
-  const chosen = () => letters.filter((letter) => boxes.get(letter)?.checked);
-  const buttons = letterButtons(stream, chosen, reload);
-  const refresh = () => {
-    const { length } = chosen();
-    all.checked = length === letters.length;
-    all.indeterminate = length > 0 && !all.checked;
-    update(summary, `${length} of ${plural(letters.length, "dead letter")} selected`);
-    for (const each of buttons) each.toggleAttribute("disabled", length === 0);
+export function selection(route, stream, letters, redraw) {
+  const picked = pickedIn(route), chosen = () => letters.filter(({ seq }) => picked.has(seq));
+  const buttons = letterButtons(route, stream, letters, chosen, reload);
+  if (buttons.length === 0) return undefined;
+  /** @type {(label: string, covered: Message[]) => HTMLElement} */
+  const checkbox = (label, covered) => {
+    const count = covered.filter(({ seq }) => picked.has(seq)).length, checked = count === covered.length;
+    const onchange = () => {
+      for (const { seq } of covered) picked[checked ? "delete" : "add"](seq);
+      redraw();
+    };
+    return Object.assign(set(h("input", ""), { type: "checkbox", "aria-label": label }), { checked, indeterminate: count > 0 && !checked, onchange });
   };
-  for (const box of boxes.values()) box.addEventListener("change", refresh);
-  all.addEventListener("change", () => {
-    for (const box of boxes.values()) box.checked = all.checked;
-    refresh();
-  });
-  refresh();
-  return { all, box: (/** @type {Message} */ message) => boxes.get(message), bar: h("div", "actions picked", ...buttons, summary) };
+  const { length } = chosen();
+  return {
+    all: checkbox("Select all dead letters of this page", letters),
+    box: (/** @type {Message} */ message) => isLetter(message) && checkbox(`Select dead letter ${message.seq}`, [message]),
+    bar: h("div", "actions picked", ...buttons.map((each) => set(each, { disabled: length === 0 })),
+      h("span", "muted", `${length} of ${plural(letters.length, "dead letter")} selected`)),
+  };
 }

@@ -5,7 +5,7 @@ import { bytes, count, rate } from "../static/format.js";
 import { get } from "./api.js";
 import { findingCards } from "./consumers.js";
 import { link } from "./links.js";
-import { publishButton } from "./publish.js";
+import { mayPublishTo, publishButton } from "./publish.js";
 import { ago, heading, pager, search, table, twoLines } from "./widgets.js";
 
 /** @import { Finding, Page, Route, Stream, View } from "./types.js" */
@@ -26,7 +26,7 @@ export const sections = new Map([
   ["streams", { title: "Streams", kind: "stream", prefix: "", opens: "streams", empty: "There is no stream that you may see." }],
   ["buckets", { title: "Buckets", kind: "kv", prefix: "KV_", opens: "buckets", empty: "There is no key-value bucket that you may see." }],
   ["objects", { title: "Object stores", kind: "objects", prefix: "OBJ_", opens: "objects", empty: "There is no object store that you may see." }],
-  ["dead-letters", { title: "Dead letters", kind: "dead_letters", prefix: "", opens: "streams", empty: "No stream that you may see gets dead letters." }],
+  ["dead-letters", { title: "Dead letters", kind: "dead_letters", prefix: "", opens: "streams", empty: "No stream that you may see has or gets dead letters." }],
 ]);
 
 /**
@@ -67,14 +67,14 @@ export async function sectionView(route, { title, kind, prefix, opens, empty }, 
   return {
     title,
     content: [
-      heading([], title, isHome && publishButton("")),
+      heading([], title, isHome && page.items.some((stream) => mayPublishTo(route, stream)) && publishButton("")),
       findings && h("div", "", ...cards.slice(0, shownFindings),
         cards.length > shownFindings && h("p", "note", "There are more findings. The consumers of each stream show theirs.")),
       search(route, "Name"),
       table(page.items, match ? "No name matches." : empty,
         ["Name", "wide", titleOf],
         !prefix && ["Messages", "number", (s) => count(s.state.messages)],
-        kind === "kv" && ["Keys", "number", (s) => count(s.state.num_subjects ?? 0)],
+        kind === "kv" && [twoLines("Keys", "with deleted ones"), "number", (s) => count(s.state.num_subjects ?? 0)],
         ["Size", isHome ? "number optional" : "number", (s) => bytes(s.state.bytes)],
         isHome && ["Rate", "number optional", (s) => (s.rate === undefined ? "–" : rate(s.rate))],
         isHome && ["Full", "number optional", fullness],

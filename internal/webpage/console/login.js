@@ -26,6 +26,7 @@ export function loginView(route) {
   };
   return {
     title: "Log in",
+    still: true,
     content: [form("card login", submit,
       h("h1", "", "Log in"), h("p", "muted", "Use the name and password of a NATS user."),
       field("Name", { name: "user", autocomplete: "username" }),

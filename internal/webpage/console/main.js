@@ -1,4 +1,4 @@
-// Shows the view that the address names, and keeps trying while the cluster has no leader.
+// Shows the view that the address names, and renews it for as long as the user stays, also while the cluster has no leader.
 
 import { find, h, update } from "../static/dom.js";
 import { Refusal, forgetLogin, get } from "./api.js";
@@ -20,6 +20,8 @@ import { errorText, heading, tab } from "./widgets.js";
 /** @import { Route, User, View } from "./types.js" */
 
 const renewMs = 1000, overdueMs = 6000;
+/** The pause after a view that is slow to load lasts this many times as long, so that a forgotten tab costs the node little. */
+const pauseFactor = 5;
 const main = find("#view"), trouble = find("#trouble");
 
 /** @type {User | undefined} */
@@ -69,7 +71,8 @@ function showHeader(route) {
  */
 async function load(route) {
   try {
-    caller ??= await get(route, ["user"]);
+    route.caller ??= await get(route, ["user"]);
+    caller = route.caller;
     return await viewOf(route);
   } catch (error) {
     if (route.signal.aborted || (error instanceof Refusal && error.passes)) throw error;
@@ -85,13 +88,19 @@ async function load(route) {
 }
 
 /**
+ * An absent part keeps its place, so that the parts after it keep their elements when it appears.
+ * @param {View} view
+ */
+const show = (view) => update(main, ...view.content.map((part) => part || ""));
+
+/**
  * Replaces the view. The focus stays on a control that the new view has too, and otherwise goes to its start.
  * @param {View} view
  */
 function replace(view) {
   const before = document.activeElement;
   main.replaceChildren();
-  update(main, ...view.content);
+  show(view);
   const twin = (/** @type {Element} */ other) => other.className === before?.className &&
     (before.hasAttribute("name") ? other.getAttribute("name") === before.getAttribute("name") : other.textContent === before.textContent);
   const kept = [...main.querySelectorAll("[name], .tabs a, .choices a, .live")].find(twin);
@@ -114,7 +123,10 @@ async function follow() {
   closeDialogs();
   announce("");
   main.ariaBusy = "true";
-  for (let shown = false; !route.signal.aborted; await pause()) {
+  // The times of the last two loads. One slow load says little, because it may have waited for a leader.
+  const loadsMs = [0, 0];
+  for (let shown = false; !route.signal.aborted; await pause(Math.max(renewMs, pauseFactor * Math.min(...loadsMs)))) {
+    const began = performance.now();
     // A machine that hangs refuses nothing. Its last verdict must not look current meanwhile.
     const overdue = setTimeout(() => route.signal.aborted || showTrouble("The node has not responded for some seconds."), overdueMs);
     const view = await load(route).catch((/** @type {Refusal} */ error) => error);
@@ -122,18 +134,23 @@ async function follow() {
     if (route.signal.aborted) return;
     showHeader(route);
     showTrouble(view instanceof Refusal && `${errorText(view)} Trying again…`);
+    loadsMs.shift();
+    loadsMs.push(view instanceof Refusal ? 0 : performance.now() - began);
     if (view instanceof Refusal) continue;
     document.title = `${view.title} · Holdfast`;
     main.ariaBusy = null;
-    if (shown && view.live) update(main, ...view.content);
+    if (shown && !view.still) show(view);
     else replace(view);
-    if (!view.live) return;
+    if (view.still) return;
     shown = true;
   }
 }
 
-/** Waits for the next renewal. A hidden tab gets no frames, so it makes no requests. */
-const pause = () => new Promise((resolve) => setTimeout(() => requestAnimationFrame(resolve), renewMs));
+/**
+ * Waits for the next renewal. A hidden tab gets no frames, so it makes no requests.
+ * @param {number} ms
+ */
+const pause = (ms) => new Promise((resolve) => setTimeout(() => requestAnimationFrame(resolve), ms));
 
 addEventListener("hashchange", follow);
 follow();

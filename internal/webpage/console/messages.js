@@ -1,17 +1,18 @@
 // The messages of a stream, and one message.
 
-import { h, name } from "../static/dom.js";
+import { h, name, own, update } from "../static/dom.js";
 import { bytes } from "../static/format.js";
 import { Refusal, get } from "./api.js";
 import { download } from "./download.js";
 import { aboutLetter, isLetter, letterButtons, letterFacts, selection } from "./letters.js";
-import { address, go, link } from "./links.js";
+import { address, go, link, reload } from "./links.js";
 import { decode, payloadSection, preview } from "./payload.js";
 import { plotSection } from "./plot.js";
-import { errorText, field, figures, form, heading, localTime, pager, set, tab, table, when } from "./widgets.js";
+import { perVisit } from "./visit.js";
+import { button, errorText, field, figures, form, heading, localTime, pager, set, tab, table, when, withPhoneLine } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
-/** @import { Message, Page, Params, Route, Stream, View } from "./types.js" */
+/** @import { Message, Page, Params, Route, Seq, Stream, View } from "./types.js" */
 
 /**
  * @param {string} label
@@ -27,7 +28,7 @@ const choice = (label, key, chosen, ...options) =>
  * Returns the parameters with which the node selects the same messages for a list, a plot and a file.
  * @param {Route["query"]} query
  */
-const rangeOf = ({ subject, since, until }) => ({ subject: subject?.split(" "), since, until });
+const rangeOf = ({ subject, since, until }) => ({ subject: subject?.split(" "), original: "true", since, until });
 
 /**
  * Saves all selected messages as a spreadsheet, with the decimal separator of the browser's language.
@@ -77,40 +78,69 @@ function filters({ names, query }, stream) {
  * @returns {Promise<Child[]>}
  */
 export async function messagesTab(route, { config }) {
-  const section = route.query.plot ? plotSection : listSection;
-  const content = await section(route, config.name, rangeOf(route.query)).catch((error) => {
+  const range = rangeOf(route.query), section = route.query.plot ? plotSection(route, config.name, range) : listOf(route).load(config.name, range);
+  const content = await section.catch((error) => {
     if (!(error instanceof Refusal && error.status === 400)) throw error;
     return [h("p", "card note", errorText(error))]; // the form stays, so that the user can correct it
   });
   return [filters(route, config.name), ...content];
 }
 
-/**
- * @param {Route} route
- * @param {string} stream
- * @param {Params} range selects the messages
- * @returns {Promise<Child[]>}
- */
-async function listSection(route, stream, range) {
-  const { seq, order = "newest", limit, live } = route.query;
+/** The messages of one visit. It draws what it has loaded last, so a click and a renewal cannot undo each other. */
+class MessageList {
+  #element = own(h("div", ""));
   /** @type {Page<Message>} */
-  const page = await get(route, ["streams", stream, "messages"], { ...range, seq, order, limit, preview: 200 });
-  const letters = page.items.filter(isLetter);
-  const picker = letters.length > 0 && !live && selection(stream, letters);
-  return [
-    picker && picker.bar,
-    table(page.items, live ? "Waiting for a message." : "No message.",
-      picker && [picker.all, "pick", picker.box],
-      ["Seq", "", (m) => link(["streams", stream, "messages", m.seq], {}, String(m.seq))],
-      ["Time", "optional muted", (m) => when(m.origin_time ?? m.time)],
-      [letters.length > 0 ? "Original subject" : "Subject", "subject", (m) => h("bdi", "clipped", isLetter(m) ? aboutLetter(m, "Subject") : m.subject)],
-      page.items.some((m) => m.sender) && ["Sender", "subject optional", (m) => h("bdi", "clipped", senderOf(m))],
-      letters.length > 0 && ["Reason", "half", (m) => h("bdi", "clipped reason", aboutLetter(m, "Reason"))],
-      ["Data", letters.length > 0 ? "half optional" : "wide", preview],
-      ["Size", "number optional muted", (m) => bytes(m.size)]),
-    !live && pager(route, page, "seq"),
-  ];
+  #page = { items: [] };
+  /** A full page of the newest messages stays at this one, so that its rows do not run away. @type {Seq | undefined} */
+  #top;
+
+  /** @param {Route} route */
+  constructor(route) {
+    this.route = route;
+  }
+
+  /**
+   * @param {string} stream
+   * @param {Params} range selects the messages
+   * @returns {Promise<Child[]>}
+   */
+  async load(stream, range) {
+    const { seq, order = "newest", limit, live } = this.route.query;
+    const list = (/** @type {Params} */ params) => get(this.route, ["streams", stream, "messages"], { ...range, order, preview: 200, ...params });
+    /** @type {Page<Message>} */
+    const page = await list({ seq: seq ?? this.#top, limit });
+    const top = this.#top, [newest] = top ? (await list({ limit: 1 })).items : [];
+    if (!seq && !live && order === "newest") this.#top = page.next ? top ?? page.items[0]?.seq : undefined;
+    this.#page = page;
+    this.#draw(stream);
+    return [
+      !!newest && newest.seq !== page.items[0]?.seq && h("p", "actions picked", "There are newer messages.", button("Show them", "", reload)),
+      this.#element,
+    ];
+  }
+
+  /** @param {string} stream */
+  #draw(stream) {
+    const { route } = this, page = this.#page, { live } = route.query;
+    const letters = page.items.filter(isLetter), picker = selection(route, stream, letters, () => this.#draw(stream)) ?? false;
+    const timeOf = (/** @type {Message} */ m) => when(m.origin_time ?? m.time);
+    update(this.#element,
+      picker ? picker.bar : "",
+      table(page.items, live ? "Waiting for a message." : "No message.",
+        picker && [picker.all, "pick", picker.box],
+        ["Seq", "", (m) => link(["streams", stream, "messages", m.seq], {}, String(m.seq))],
+        ["Time", "optional muted", timeOf],
+        [letters.length > 0 ? "Original subject" : "Subject", "subject", (m) =>
+          withPhoneLine(h("bdi", "clipped", isLetter(m) ? aboutLetter(m, "Subject") : m.subject), timeOf(m))],
+        page.items.some((m) => m.sender) && ["Sender", "subject optional", (m) => h("bdi", "clipped", senderOf(m))],
+        letters.length > 0 && ["Reason", "half", (m) => h("bdi", "clipped reason", aboutLetter(m, "Reason"))],
+        ["Data", letters.length > 0 ? "half optional" : "wide", preview],
+        ["Size", "number optional muted", (m) => bytes(m.size)]),
+      !live && pager(route, page, "seq"));
+  }
 }
+
+const listOf = perVisit((route) => new MessageList(route));
 
 /**
  * @param {Route} route
@@ -128,7 +158,7 @@ export async function messageView(route, stream, seq) {
     title: `${title} of ${stream}`,
     content: [
       heading([link(["streams"], {}, "Streams"), link(["streams", stream], {}, name(stream))], title,
-        ...(isLetter(message) ? letterButtons(stream, () => [message], () => go(["streams", stream])) : [])),
+        ...letterButtons(route, stream, [message].filter(isLetter), () => [message], () => go(["streams", stream]))),
       figures(["Subject", sameSubject], !!message.sender && ["Sender", name(senderOf(message))],
         !!message.origin_time && ["First stored", when(message.origin_time)], ["Stored", when(message.time)], ["Size", bytes(message.size)]),
       isLetter(message) && letterFacts(message),

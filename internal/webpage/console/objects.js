@@ -5,7 +5,7 @@ import { bytes } from "../static/format.js";
 import { get } from "./api.js";
 import { download } from "./download.js";
 import { address, link } from "./links.js";
-import { button, heading, pager, search, set, table, twoLines, when } from "./widgets.js";
+import { button, heading, pager, search, set, table, twoLines, when, withPhoneLine } from "./widgets.js";
 
 /** @import { Page, Route, StoredObject, View } from "./types.js" */
 
@@ -22,8 +22,8 @@ export async function objectsView(route, store) {
     content: [
       heading([link(["objects"], {}, "Object stores")], name(store), link(["streams", `OBJ_${store}`, "configuration"], {}, "Configuration")),
       search(route, "Name"),
-      table(page.items, page.next ? "This page has no object. Try the next one." : "No object.",
-        ["Name", "wide", (object) => twoLines(name(object.name), object.description)],
+      table(page.items, page.next ? "This part of the store has only deleted objects. Try the next page." : "No object.",
+        ["Name", "wide", (object) => withPhoneLine(twoLines(name(object.name), object.description), when(object.mtime))],
         ["Size", "number", (object) => (object.options?.link ? "link" : bytes(object.size))],
         ["Stored", "number optional muted", (object) => when(object.mtime)],
         ["", "number", (object) =>

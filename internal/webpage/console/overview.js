@@ -9,6 +9,7 @@ import { Background } from "../static/poll.js";
 import { get } from "./api.js";
 import { findingCards } from "./consumers.js";
 import { link } from "./links.js";
+import { perVisit } from "./visit.js";
 import { badge, errorText, heading, pager, table, twoLines } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
@@ -16,10 +17,9 @@ import { badge, errorText, heading, pager, table, twoLines } from "./widgets.js"
 /** @import { ClientRow, Overview, Page, Route, View } from "./types.js" */
 
 /** The sites cost the hub a request for each report, and the clients cost each member a list. So they are renewed less often. */
-const listsRenewMs = 15_000;
+const sitesRenewMs = 15_000, clientsRenewMs = 5000;
 
-/** The parts that outlast a renewal of the view. @type {WeakMap<Route, ReturnType<typeof newParts>>} */
-const partsOfVisit = new WeakMap();
+const partsOf = perVisit(newParts);
 
 /**
  * @param {Route} route
@@ -52,6 +52,7 @@ const busiestClients = ({ clients, missing }) => clients.length === 0 ? [] : [
       [c.protocol.toUpperCase(), c.user, `at ${c.member}`].filter(Boolean).join(" · "))],
     ["In", "number", (c) => (c.traffic ? rate(c.traffic.in.messages_per_s) : "unknown")],
     ["Out", "number", (c) => (c.traffic ? rate(c.traffic.out.messages_per_s) : "unknown")]),
+  h("p", "note", "These rates are averages over the time that you have been looking, up to a minute."),
   !!missing && h("p", "note", `There is no response from ${missing.join(" and ")}, so the clients there are not shown.`),
 ];
 
@@ -65,9 +66,10 @@ function newParts(route) {
   return {
     shared: new SharedOverview((path, params) => get(route, [path], params).catch(() => undefined)),
     lists: [
-      () => get(route, ["busiest"]).then(busiestClients, failure("Busiest clients", "They cannot be listed.")),
-      () => get(route, ["sites"], { offset: route.query.offset }).then((page) => siteList(route, page), failure("Sites", "If any sites report to this cluster, their reports cannot be read.")),
-    ].map((load) => new Background(load, listsRenewMs)),
+      new Background(() => get(route, ["busiest"]).then(busiestClients, failure("Busiest clients", "They cannot be listed.")), clientsRenewMs),
+      new Background(() => get(route, ["sites"], { offset: route.query.offset })
+        .then((page) => siteList(route, page), failure("Sites", "If any sites report to this cluster, their reports cannot be read.")), sitesRenewMs),
+    ],
   };
 }
 
@@ -93,13 +95,11 @@ function memoryHolders({ memory_holders: holders }) {
 export async function overviewView(route) {
   /** @type {Overview} */
   const o = await get(route, ["overview"]);
-  const verdict = verdictOf(o), parts = partsOfVisit.get(route) ?? newParts(route);
-  partsOfVisit.set(route, parts);
+  const verdict = verdictOf(o), parts = partsOf(route);
   parts.shared.show(o, o.rates, Date.parse(o.now));
   const copy = (/** @type {Child} */ child) => (child instanceof Node ? child.cloneNode(true) : child); // update takes its nodes apart
   return {
     title: verdict.title,
-    live: true,
     content: [
       heading([], "Overview", h("span", "muted", `${o.name} is up for ${duration(o.uptime_seconds)}`),
         otherPageLink("Status page", o.usage?.http_address, o.usage?.monitor_address)),

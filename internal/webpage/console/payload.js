@@ -119,9 +119,6 @@ export function render(data, format, isPart = false) {
   return { element, format: chosen, formats };
 }
 
-/** A live view keeps its buttons, so each finds the present payload under its title. @type {WeakMap<Route, Map<string, BlobPart>>} */
-const payloadsOfVisit = new WeakMap();
-
 /**
  * Shows a payload, with a choice of formats and a download.
  * @param {Route} route
@@ -134,9 +131,7 @@ const payloadsOfVisit = new WeakMap();
 export function payloadSection(route, title, data, fileName, isPart = false) {
   const { element, format, formats } = render(data, route.query.as, isPart);
   const choices = formats.map((as) => tab(link(route.names, { ...route.query, as }, as), as === format));
-  const payloads = (payloadsOfVisit.get(route) ?? new Map()).set(title, data);
-  payloadsOfVisit.set(route, payloads);
-  const download = set(button("Download", "", () => save(payloads.get(download.dataset.title), fileName)), { "data-title": title });
+  const download = button("Download", "", () => save(data, fileName));
   return [
     h("div", "section", h("h2", "", title), set(h("nav", "choices", ...choices), { "aria-label": "Format" }), download),
     element,

@@ -3,9 +3,10 @@
 import { Chart, spanning } from "../static/chart.js";
 import { h, name, svg } from "../static/dom.js";
 import { plural } from "../static/format.js";
-import { get, send } from "./api.js";
-import { address, link } from "./links.js";
+import { get, read } from "./api.js";
+import { link } from "./links.js";
 import { asText, decode } from "./payload.js";
+import { perVisit } from "./visit.js";
 import { localTime, set, tab } from "./widgets.js";
 
 /** @import { Span } from "../static/chart.js" */
@@ -93,25 +94,49 @@ function valueText({ columns, gaps }, cursor) {
   return min === max ? scale.value(min) : `${scale.value(min)} to ${scale.value(max)}`;
 }
 
-/** @param {Plot} plot with at least one series */
-function chartOf({ from, to, series }) {
-  const chart = new Chart("readings", "Values", scale), padding = from === to ? 60_000 : 0;
-  const toneOf = (/** @type {number} */ i) => tones[i] ?? "plain";
-  const draw = (/** @type {number | undefined} */ cursor) => chart.draw({
-    start: from - padding, end: to + padding, marks: [], cursor,
-    values: series.flatMap(({ columns }) => columns.flatMap(({ min, max }) => [min, max])),
-    gaps: series.length === 1 ? series.flatMap(({ gaps }) => gaps) : [],
-    lines: (x, y, bottom) => [
-      ...(series.length === 1 ? [] : series.map((each, i) => gapBars(each, toneOf(i), x, bottom - (i + 1) * laneHeight))),
-      ...series.map((each, i) => line(each, toneOf(i), x, y)),
-    ],
-    when: cursor === undefined ? `${dateAndTime(from)} to ${dateAndTime(to)}` : dateAndTime(cursor),
-    legend: series.map((each, i) => ({ label: each.field ? `${each.subject}: ${each.field}` : each.subject, tone: toneOf(i), text: valueText(each, cursor) })),
-  });
-  chart.followPointer(draw);
-  draw(undefined);
-  return chart.element;
+/** Keeps its element and its cursor while new readings arrive. */
+class Readings {
+  #chart = new Chart("readings", "Values", scale);
+  /** @type {Plot} */
+  #plot = { from: 0, to: 0, series: [], skipped: 0 };
+  /** @type {number | undefined} */
+  #cursor;
+
+  constructor() {
+    this.#chart.followPointer((time) => {
+      this.#cursor = time;
+      this.#draw();
+    });
+  }
+
+  /** @param {Plot} plot with at least one series */
+  show(plot) {
+    this.#plot = plot;
+    this.#draw();
+    return this.#chart.element;
+  }
+
+  #draw() {
+    const { from, to, series } = this.#plot, cursor = this.#cursor, padding = from === to ? 60_000 : 0;
+    const toneOf = (/** @type {number} */ i) => tones[i] ?? "plain";
+    this.#chart.draw({
+      start: from - padding, end: to + padding, marks: [], cursor,
+      values: series.flatMap(({ columns }) => columns.flatMap(({ min, max }) => [min, max])),
+      gaps: series.length === 1 ? series.flatMap(({ gaps }) => gaps) : [],
+      lines: (x, y, bottom) => [
+        ...(series.length === 1 ? [] : series.map((each, i) => gapBars(each, toneOf(i), x, bottom - (i + 1) * laneHeight))),
+        ...series.map((each, i) => line(each, toneOf(i), x, y)),
+      ],
+      when: cursor === undefined ? `${dateAndTime(from)} to ${dateAndTime(to)}` : dateAndTime(cursor),
+      legend: series.map((each, i) => ({ label: each.field ? `${each.subject}: ${each.field}` : each.subject, tone: toneOf(i), text: valueText(each, cursor) })),
+    });
+  }
 }
+
+const readingsOf = perVisit(() => new Readings());
+
+/** The numeric fields of the newest message at the first look. Later messages may have others, and must not change the plot. */
+const firstSuggestions = perVisit(() => /** @type {string[]} */ ([]));
 
 /**
  * Without chosen fields, it plots the first number in the newest message.
@@ -124,14 +149,16 @@ export async function plotSection(route, stream, range) {
   /** @type {Page<Message>} */
   const newest = await get(route, ["streams", stream, "messages"], { ...range, order: "newest", limit: 1 });
   if (newest.items.length === 0) return [h("p", "card note", "No message.")];
-  const suggested = suggestions(newest.items[0]), fields = route.query.fields || suggested[0];
+  const suggested = firstSuggestions(route);
+  if (suggested.length === 0) suggested.push(...suggestions(newest.items[0]));
+  const fields = route.query.fields || suggested[0];
   /** Not through get, which would leave large numbers as text. @type {Plot} */
-  const plot = await (await send(address(["streams", stream, "plot"], { ...range, fields }), { signal: route.signal })).json();
+  const plot = await (await read(route, ["streams", stream, "plot"], { ...range, fields })).json();
   const choices = suggested.map((each) => tab(link(route.names, { ...route.query, fields: each }, name(each)), each === fields));
   const { series } = plot;
   return [
     choices.length > 0 && set(h("nav", "choices fields", ...choices), { "aria-label": "Field" }),
-    series.length > 0 ? chartOf(plot) : h("p", "card note", "These messages have no number. If they are JSON, name a field that has one."),
+    series.length > 0 ? readingsOf(route).show(plot) : h("p", "card note", "These messages have no number. If they are JSON, name a field that has one."),
     series.some(({ gaps }) => gaps.length > 0) && h("p", "note", `${series.length === 1 ? "Grey areas" : "The bars at the bottom"} mark unusually long pauses.`),
     series.length > 0 && plot.skipped > 0 && h("p", "note", `The plot leaves out ${plural(plot.skipped, "message")} without a number.`),
   ];

@@ -6,9 +6,10 @@ import { idempotencyKey, json, send } from "./api.js";
 import { compose, confirm, textArea } from "./dialogs.js";
 import { address, reload } from "./links.js";
 import { render } from "./payload.js";
+import { mayPublish } from "./rights.js";
 import { button, field } from "./widgets.js";
 
-/** @import { Ack } from "./types.js" */
+/** @import { Ack, Route, Stream } from "./types.js" */
 
 /**
  * @param {string} subject
@@ -29,6 +30,12 @@ function confirmPublish(subject, headers, body) {
     },
   });
 }
+
+/**
+ * @param {Route} route
+ * @param {Stream} stream
+ */
+export const mayPublishTo = (route, { config }) => (config.subjects ?? []).some((filter) => mayPublish(route, filter));
 
 /** @param {string} subject the text at the start */
 export const publishButton = (subject) => button("Publish…", "", () => {

@@ -7,7 +7,7 @@ import { consumersTab } from "./consumers.js";
 import { link } from "./links.js";
 import { messagesTab } from "./messages.js";
 import { configCard } from "./payload.js";
-import { publishButton } from "./publish.js";
+import { mayPublishTo, publishButton } from "./publish.js";
 import { ago, errorText, figures, heading, pager, search, set, tab, table, when } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
@@ -40,9 +40,8 @@ export async function streamView(route, stream, chosen = "messages") {
   const links = [...tabs.keys()].filter((each) => each !== "silent" || expectsMessages).map((each) => tab(link(["streams", stream, each], {}, each), each === chosen));
   return {
     title: stream,
-    live: !!route.query.live || chosen === "silent",
     content: [
-      heading([link(["streams"], {}, "Streams")], name(stream), publishButton(config.subjects?.[0]?.replace(/[*>].*/, "") ?? "")),
+      heading([link(["streams"], {}, "Streams")], name(stream), mayPublishTo(route, info) && publishButton(config.subjects?.[0]?.replace(/[*>].*/, "") ?? "")),
       figures(["Messages", exact(state.messages)], ["Size", bytes(state.bytes)], ["Sequences", state.messages ? `${state.first_seq} – ${state.last_seq}` : "none"],
         ["Subjects", count(state.num_subjects ?? 0)], ["Consumers", count(state.consumer_count)], ["Last write", state.messages ? ago(state.last_ts) : "none"]),
       set(h("nav", "tabs", ...links), { "aria-label": "Parts of the stream" }),

@@ -7,6 +7,7 @@ import { announce } from "./dialogs.js";
 import { go, link } from "./links.js";
 import { preview } from "./payload.js";
 import { levelName, trail } from "./topic.js";
+import { perVisit } from "./visit.js";
 import { gaps, latest, watch, watchedFilter } from "./watch.js";
 import { ago, button, errorText, field, form, heading, set, table } from "./widgets.js";
 
@@ -43,7 +44,17 @@ class Tree {
     this.pages.set(prefix, await get(this.route, ["topics"], params));
     for (const { topic, below } of this.#level(prefix).rows) {
       if (below > 0 && opened.has(`${topic}/`)) await this.load(`${topic}/`);
-      else this.pages.delete(`${topic}/`);
+      else this.#forget(`${topic}/`);
+    }
+  }
+
+  /**
+   * Drops a level with all below it. Watched topics may keep those open, and must not show old retained messages.
+   * @param {string} prefix
+   */
+  #forget(prefix) {
+    for (const level of this.pages.keys()) {
+      if (level.startsWith(prefix)) this.pages.delete(level);
     }
   }
 
@@ -66,26 +77,25 @@ class Tree {
   }
 
   /**
-   * Makes a button that opens, extends or closes a level. A live view keeps its elements, so it reads that from its attributes.
+   * Makes a button that opens, extends or closes a level.
    * @param {string} label
    * @param {string} classes
    * @param {string} prefix
    * @param {number} rows 0 closes the level
    */
   #button(label, classes, prefix, rows) {
-    const element = button(label, classes, async () => {
-      const level = element.dataset.prefix ?? "", wanted = Number(element.dataset.rows), list = element.closest(".tree"), row = element.closest("li");
-      if (wanted > 0) opened.set(level, wanted);
-      else opened.delete(level);
+    return button(label, classes, async (event) => {
+      const element = /** @type {Element} */ (event.currentTarget), list = element.closest(".tree"), row = element.closest("li");
+      if (rows > 0) opened.set(prefix, rows);
+      else opened.delete(prefix);
       try {
-        if (wanted > 0) await this.load(level);
+        if (rows > 0) await this.load(prefix);
         if (list) update(list, ...this.items(this.root));
         if (!element.isConnected) row?.querySelector(/** @type {"a"} */ ("button, a"))?.focus(); // the first further row
       } catch (error) {
         if (!this.route.signal.aborted) announce(errorText(error), "bad");
       }
     });
-    return set(element, { "data-prefix": prefix, "data-rows": String(rows) });
   }
 
   /**
@@ -120,22 +130,23 @@ class Tree {
   }
 }
 
-/** @type {WeakMap<Route, Tree>} */
-const treeOfVisit = new WeakMap();
+const treeOf = perVisit((route) => new Tree(route));
 
 /** @param {Route} route */
 async function treeSection(route) {
-  const tree = treeOfVisit.get(route) ?? new Tree(route);
-  treeOfVisit.set(route, tree);
+  const tree = treeOf(route);
   const watched = await watch(route, { preview: previewBytes });
   tree.live = watched.items;
   await tree.load(tree.root);
   const items = tree.items(tree.root);
-  const empty = route.query.match ? "Nothing on this level matches." : "There is no retained message here that you may see, and nothing has been published yet.";
+  const { match, prefix, filter } = route.query;
+  const empty = match ? "Nothing on this level matches." : `This ${prefix ? "branch" : "page"} has no retained or watched message that you may see.`;
   return [
     gaps(watched),
+    !!prefix && !!filter && h("p", "note", "This is only the branch ", name(prefix), ". ", link(["topics"], { filter }, "Show the whole filter")),
     items.length > 0 ? h("ul", "card tree", ...items) : h("p", "card note", empty),
-    h("p", "note", "These are the retained messages, and the last ones that devices and bridges publish on ", name(watchedFilter(route)), " while you watch."),
+    h("p", "note", "These are the retained messages, and the last ones that devices and bridges publish on ", name(watchedFilter(route)), " while you watch.",
+      " The messages of NATS programs are not shown."),
   ];
 }
 
@@ -172,10 +183,10 @@ export async function topicsView(route, isAdmin) {
   const untaken = isAdmin && !prefix && !match && !filter ? await untakenSection(route) : [];
   return {
     title: "Topics",
-    live: true,
     content: [
       heading(prefix ? trail(route, topic) : [], prefix ? levelName(topic.split("/").at(-1) ?? "") : "Topics"),
-      form("tools", (text) => go(["topics"], { prefix, filter: text("filter"), match: text("match").trim() }),
+      // Another filter may lie outside this branch.
+      form("tools", (text) => go(["topics"], { prefix: text("filter") === (filter ?? "") ? prefix : "", filter: text("filter"), match: text("match").trim() }),
         field("Filter to watch", { name: "filter", type: "search", value: filter, placeholder: `${prefix}#` }),
         field("Name on this level", { name: "match", type: "search", value: match }), set(h("button", "", "Find"), { name: "find" })),
       ...tree,

@@ -15,16 +15,17 @@
  * @property {string[]} names the parts of its path
  * @property {Record<string, string | undefined>} query
  * @property {AbortSignal} signal ends when the user goes elsewhere
+ * @property {User} [caller] as of the beginning of the visit
  */
 
 /**
  * @typedef {object} View
  * @property {string} title
  * @property {Child[]} content
- * @property {boolean} [live] It is renewed every second. Its listeners must not depend on its data, because elements are kept.
+ * @property {boolean} [still] It is not renewed. Every other view follows the node.
  */
 
-/** @typedef {{user: string, account: string, admin: boolean, node: string, cluster: string}} User */
+/** @typedef {{user: string, account: string, admin: boolean, publish: {allow?: string[], deny?: string[]}, node: string, cluster: string}} User */
 /** @typedef {{stream: string, seq: Seq, duplicate?: boolean}} Ack */
 /**
  * @typedef {{seq: Seq, time: string, origin_time?: string, subject: string, sender?: string, client?: string, headers?: Record<string, string[]>,
@@ -107,7 +108,7 @@
 /** @typedef {{time: string, qos: number, size: number, data: string}} Retained */
 /** @typedef {{topic: string, below: number, retained?: Retained}} Topic */
 /** @typedef {{topic: string, time: string, retain: boolean, size: number, data: string}} LastValue */
-/** @typedef {{items: LastValue[], full?: boolean, missing?: string[], busy?: string[]}} Watched */
+/** @typedef {{items: LastValue[], full?: boolean, began?: boolean, missing?: string[], busy?: string[]}} Watched */
 
 /** @typedef {{topic: string, client: string, messages: number, latest: string}} Untaken */
 

@@ -3,9 +3,11 @@
 import { h, name } from "../static/dom.js";
 import { duration, exact } from "../static/format.js";
 import { Refusal, get, send } from "./api.js";
+import { secondsUntil } from "./clock.js";
 import { confirm } from "./dialogs.js";
 import { address, link, reload } from "./links.js";
 import { preview } from "./payload.js";
+import { perVisit } from "./visit.js";
 import { button, set, table } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
@@ -25,35 +27,27 @@ const actions = {
     detail: "The cluster forgets their counts and sequences, and their finding ends. No message comes back." },
 };
 
-/** The beginnings of the unacknowledged messages, for each visit. @type {WeakMap<Route, Map<Seq, Message | undefined>>} */
-const previewsOfVisit = new WeakMap();
+/** The beginnings of the unacknowledged messages. */
+const knownPreviews = perVisit(() => /** @type {Map<Seq, Message | undefined>} */ (new Map()));
 
 /**
- * A live view keeps its elements and their listeners, so a button reads its action from its attributes.
  * @param {keyof typeof actions} action
- * @param {{stream: string, consumer: string, seq?: Seq, subject?: string, data?: string}} target The consumer may be "".
+ * @param {{stream: string, consumer: string, seq?: Seq, message?: Message}} target The consumer may be "".
  */
-function actionButton(action, target) {
-  const element = button(actions[action].label, "", () => {
-    const { stream = "", consumer = "", seq, subject, data } = element.dataset, chosen = /** @type {keyof typeof actions} */ (element.dataset.action);
-    const { label, question, detail, outcome } = actions[chosen];
-    confirm({
-      question: question.replace("#", seq ?? ""), action: label, destroys: chosen === "give-up" || chosen === "clear-losses", after: reload,
-      details: [
-        h("p", "muted", ...(consumer ? ["Consumer ", name(consumer), " of "] : ["Stream "]), name(stream)),
-        !!subject && h("p", "", h("bdi", "clipped", subject), h("bdi", "clipped muted", data ?? "")),
-        h("p", "", detail),
-      ],
-      run: async () => {
-        await send(address(["streams", stream, ...(consumer ? ["consumers", consumer] : []), chosen], { seq }), { method: "POST" });
-        return outcome.replace("#", seq ?? "");
-      },
-    });
-  });
-  const { stream, consumer, seq, subject, data } = target;
-  return set(element, {
-    "data-action": action, "data-stream": stream, "data-consumer": consumer, "data-seq": seq === undefined ? undefined : String(seq), "data-subject": subject, "data-data": data,
-  });
+function actionButton(action, { stream, consumer, seq, message }) {
+  const { label, question, detail, outcome } = actions[action];
+  return button(label, "", () => confirm({
+    question: question.replace("#", String(seq)), action: label, destroys: action === "give-up" || action === "clear-losses", after: reload,
+    details: [
+      h("p", "muted", ...(consumer ? ["Consumer ", name(consumer), " of "] : ["Stream "]), name(stream)),
+      message && h("p", "", h("bdi", "clipped", message.subject), preview(message)),
+      h("p", "", detail),
+    ],
+    run: async () => {
+      await send(address(["streams", stream, ...(consumer ? ["consumers", consumer] : []), action], { seq }), { method: "POST" });
+      return outcome.replace("#", String(seq));
+    },
+  }));
 }
 
 /** @param {Consumer} c */
@@ -84,28 +78,26 @@ export const remedyButtons = (findings, stream, consumer) => [
  * @param {Seq[]} sequences
  */
 async function previews(route, stream, sequences) {
-  const known = previewsOfVisit.get(route), current = new Map();
-  for (const seq of sequences) {
-    if (known?.has(seq)) {
-      current.set(seq, known.get(seq));
-      continue;
-    }
+  const known = knownPreviews(route);
+  for (const seq of known.keys()) {
+    if (!sequences.includes(seq)) known.delete(seq);
+  }
+  for (const seq of sequences.filter((each) => !known.has(each))) {
     try {
       /** @type {Page<Message>} */
       const page = await get(route, ["streams", stream, "messages"], { seq, limit: 1, preview: 200 });
-      current.set(seq, page.items.find((message) => message.seq === seq));
+      known.set(seq, page.items.find((message) => message.seq === seq));
     } catch (error) {
-      if (error instanceof Refusal && !error.passes) current.set(seq, undefined);
+      if (error instanceof Refusal && !error.passes) known.set(seq, undefined);
     }
   }
-  previewsOfVisit.set(route, current);
-  return /** @type {Map<Seq, Message | undefined>} */ (current);
+  return known;
 }
 
 /** @param {string | undefined} due */
 function dueText(due) {
   if (!due) return "never";
-  const seconds = (Date.parse(due) - Date.now()) / 1000;
+  const seconds = secondsUntil(due);
   return seconds > 0 ? `in ${duration(seconds)}` : "now";
 }
 
@@ -121,7 +113,7 @@ export async function unackedList(route, c, mayAct) {
   const messages = await previews(route, c.stream_name, c.unacked.map(({ seq }) => seq));
   const rows = c.unacked.map((row) => ({ ...row, message: messages.get(row.seq) }));
   const buttons = (/** @type {(typeof rows)[number]} */ { seq, message }) => {
-    const target = { stream: c.stream_name, consumer: c.name, seq, subject: message?.subject, data: message && (preview(message).textContent ?? "") };
+    const target = { stream: c.stream_name, consumer: c.name, seq, message };
     return h("div", "actions", actionButton("retry", target), c.dead_letters && actionButton("give-up", target));
   };
   return [
@@ -133,5 +125,7 @@ export async function unackedList(route, c, mayAct) {
       ["Wait ends", "number optional", ({ due }) => dueText(due)],
       mayAct && ["Actions", "", buttons]),
     c.num_ack_pending > c.unacked.length && h("p", "note", `These are the oldest ${c.unacked.length}.`),
+    mayAct && !c.dead_letters && h("p", "note", "You cannot give up a message here, because this consumer has no dead letters, and the message would be lost. Set ",
+      h("code", "", "holdfast.dead_letter"), " in its metadata."),
   ];
 }

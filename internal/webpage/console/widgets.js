@@ -2,6 +2,7 @@
 
 import { fact, h, name } from "../static/dom.js";
 import { duration, sentence } from "../static/format.js";
+import { secondsUntil } from "./clock.js";
 import { go, link } from "./links.js";
 
 /** @import { Child } from "../static/dom.js" */
@@ -22,11 +23,11 @@ export function set(element, attributes) {
 /**
  * @param {string} label
  * @param {string} classes
- * @param {() => unknown} press
+ * @param {(event: Event) => unknown} press
  */
 export function button(label, classes, press) {
   const element = set(h("button", classes, label), { type: "button" });
-  element.addEventListener("click", press);
+  element.onclick = press;
   return element;
 }
 
@@ -44,12 +45,12 @@ export const field = (label, attributes) =>
  * @param {Child[]} children
  */
 export function form(classes, submit, ...children) {
-  const element = /** @type {HTMLFormElement} */ (h("form", classes, ...children));
-  element.addEventListener("submit", (event) => {
+  const element = h("form", classes, ...children);
+  element.onsubmit = (event) => {
     event.preventDefault();
-    const data = new FormData(element, event.submitter);
+    const data = new FormData(/** @type {HTMLFormElement} */ (event.currentTarget), event.submitter);
     submit((key) => String(data.get(key) ?? ""), data);
-  });
+  };
   return element;
 }
 
@@ -125,7 +126,7 @@ export function localTime(time) {
 export const when = (time) => set(h("time", "", localTime(time).replace("T", " ")), { datetime: time, title: time });
 
 /** @param {string | undefined} time */
-export const ago = (time) => (time ? `${duration(Math.max(0, Date.now() - Date.parse(time)) / 1000)} ago` : "never");
+export const ago = (time) => (time ? `${duration(Math.max(0, -secondsUntil(time)))} ago` : "never");
 
 /**
  * @param {string} tone
@@ -139,6 +140,13 @@ export const badge = (tone, text) => h("span", `badge ${tone}`, text);
  * @param {string | undefined} second
  */
 export const twoLines = (first, second) => h("div", "", first, !!second && h("small", "clipped", name(second)));
+
+/**
+ * Adds a line for a phone, which has no space for the optional columns.
+ * @param {Child} first
+ * @param {Child[]} second
+ */
+export const withPhoneLine = (first, ...second) => h("div", "", first, h("small", "on-phone", ...second));
 
 /** @param {unknown} error */
 export const errorText = (error) => sentence(error instanceof Error ? error.message : String(error));

@@ -1,6 +1,6 @@
 // Draws one plot over time, with its gaps and the marks of events.
 
-import { h, svg, update } from "./dom.js";
+import { h, own, svg, update } from "./dom.js";
 import { clock, dayOf, moment } from "./format.js";
 
 /** @import { Point, Tone } from "./types.js" */
@@ -81,7 +81,7 @@ export class Chart {
   constructor(id, title, scale) {
     this.scale = scale;
     this.plot = svg("svg", { role: "img", "aria-label": `${title} over time` });
-    this.element = h("figure", "card chart", h("figcaption", "", h("h3", "", title), this.#when), this.#legend, this.plot);
+    this.element = own(h("figure", "card chart", h("figcaption", "", h("h3", "", title), this.#when), this.#legend, this.plot));
     this.element.id = id;
     new ResizeObserver(() => this.#picture && this.draw(this.#picture)).observe(this.plot);
   }
@@ -182,10 +182,10 @@ function timeTicks(start, end, most) {
 
 /**
  * Returns the times between points of which the node has no record.
- * @param {Scene} scene
+ * @param {Pick<Scene, "start" | "points">} scene
  * @returns {Span[]}
  */
-const gaps = ({ start, points }) => points.flatMap((point, i) => {
+export const gaps = ({ start, points }) => points.flatMap((point, i) => {
   const before = points[i - 1]?.time ?? start;
   return point.from > before ? [{ from: before, to: point.from }] : [];
 });

@@ -75,8 +75,22 @@ export function bar(fraction, tone) {
   return h("span", `bar ${tone}`, filled);
 }
 
+/** @type {WeakSet<Node>} */
+const owned = new WeakSet();
+
 /**
- * Gives parent these children. It changes only the nodes that differ, so a selection survives.
+ * Marks an element that its owner keeps and changes. The update of its parent inserts the element itself, and never changes it.
+ * @template {Element} E
+ * @param {E} element
+ */
+export function own(element) {
+  owned.add(element);
+  return element;
+}
+
+/**
+ * Gives parent these children. It changes only the nodes that differ, so a selection, the focus and typed text survive.
+ * A kept element takes over the handlers onclick, onchange and onsubmit. These find their element as the event's currentTarget.
  * @param {Element} parent
  * @param {Child[]} children
  */
@@ -86,8 +100,13 @@ export function update(parent, ...children) {
     const old = parent.childNodes[i];
     if (!old) {
       parent.append(next);
+    } else if (old === next) {
+      continue;
+    } else if (owned.has(old) || owned.has(next)) {
+      old.replaceWith(next);
     } else if (old instanceof Element && next instanceof Element && old.tagName === next.tagName) {
       copyAttributes(old, next);
+      copyBehaviour(old, next);
       update(old, ...next.childNodes);
     } else if (!old.isEqualNode(next)) {
       old.replaceWith(next);
@@ -112,4 +131,13 @@ function copyAttributes(to, from) {
       to.setAttribute(key, value);
     }
   }
+}
+
+/**
+ * @param {Element} to
+ * @param {Element} from
+ */
+function copyBehaviour(to, from) {
+  if (to instanceof HTMLElement && from instanceof HTMLElement) Object.assign(to, { onclick: from.onclick, onchange: from.onchange, onsubmit: from.onsubmit });
+  if (to instanceof HTMLInputElement && from instanceof HTMLInputElement) Object.assign(to, { checked: from.checked, indeterminate: from.indeterminate });
 }

@@ -1,6 +1,6 @@
 // The overview below the verdict and the problems. The status page and the console both show it.
 
-import { bar, fact, h, update } from "./dom.js";
+import { bar, fact, h, own, update } from "./dom.js";
 import { bytes, count, duration, rate } from "./format.js";
 import { bridgeCard, memberCards } from "./members.js";
 import { Timeline } from "./timeline.js";
@@ -53,7 +53,7 @@ function figures(status, last, now) {
     figure("Clients", count(nats + mqtt), hasMQTT(status) ? `${count(mqtt)} MQTT, ${count(nats)} NATS` : "connected"),
     hasMQTT(status)
       ? figure("MQTT received", rate(mqtt_received), `${rate(mqtt_sent)} sent`)
-      : figure("Published", rate(publishes), `${rate(deliveries)} delivered`),
+      : figure("Published to streams", rate(publishes), `${rate(deliveries)} delivered`),
     figure("Disk full", diskFull(status), `${bytes(room_bytes)} free`, bar(store_bytes / Math.max(1, store_bytes + room_bytes), status.shortage ? "bad" : "accent")),
     backup(status, now),
     figure("Voters online", `${voters} of ${members.length}`, `majority is ${Math.floor(members.length / 2) + 1}`),
@@ -69,7 +69,7 @@ export class Overview {
   /** @param {Get} get */
   constructor(get) {
     this.#timeline = new Timeline(get);
-    this.element = h("div", "overview", this.#figures, this.#timeline.element, this.#peers);
+    this.element = own(h("div", "overview", this.#figures, this.#timeline.element, this.#peers));
   }
 
   /**

@@ -1,6 +1,6 @@
 // Shows what has happened in a span of time: the plots, and below them the events that are marked on them.
 
-import { HistoryChart, binary, linear, logarithmic } from "./chart.js";
+import { HistoryChart, binary, gaps, linear, logarithmic } from "./chart.js";
 import { h, prose, update } from "./dom.js";
 import { eventList, marksOf } from "./events.js";
 import { bytes, compact, count, decimal, latency } from "./format.js";
@@ -47,6 +47,7 @@ const newCharts = () => ({
 export class Timeline {
   #charts = newCharts();
   #choices = h("div", "spans");
+  #greyNote = h("p", "note", "Grey means that this node has no record. That is an outage, and some time before it in which the node still ran.");
   #list = h("div", "");
   #more = h("button", "more");
   /** @type {keyof typeof spans} */
@@ -86,9 +87,11 @@ export class Timeline {
       this.#draw();
     });
     this.#more.hidden = true;
+    this.#greyNote.hidden = true;
     this.element = h("section", "",
       h("div", "heading", h("h2", "", "History"), this.#choices),
       h("div", "charts", ...Object.values(this.#charts).map((chart) => chart.element)),
+      this.#greyNote,
       h("h2", "", "Events"),
       h("div", "card events", this.#list, this.#more));
     this.#choose(this.#span);
@@ -140,5 +143,6 @@ export class Timeline {
     // A young site fills the plots with the history that it has.
     const start = Math.min(end - 1000, points[0]?.from ?? end, ...marks.map(({ time }) => time));
     for (const chart of Object.values(this.#charts)) chart.show({ start, end, points, marks, last: this.#last, cursor: this.#cursor });
+    this.#greyNote.hidden = gaps({ start, points }).length === 0;
   }
 }
