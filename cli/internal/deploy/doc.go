@@ -9,6 +9,7 @@
 //   - One node restarts at a time, while the rest keeps a majority. It serves again before the next one restarts.
 //   - All machines end with the new files or all with the old (trial.go). Each takes the change back by itself unless
 //     it gets a confirmation, and none gets one before all nodes serve with the change.
+//     After a rollback, dpkg and rpm still list the new version.
 //   - Success means that the site has its data, survives its next boot, and can be reached again (proof.go). So the
 //     confirmation also needs a write of each archive, and a machine whose store has moved never returns to the old one.
 //   - Each machine records its unfinished work before it changes, so a run may end at any point.

@@ -22,6 +22,7 @@ import (
 // that many of its own: first those of leaf nodes, then the links. The leaf nodes of other servers may exceed the
 // limit by themselves. The allowance then grows by that excess, before the server acts on the report, so that it
 // keeps its links. It still refuses new leaf nodes, except for a moment after the excess has fallen.
+// All members should have the same limit.
 
 // noLeafLimit is an allowance above any number of leaf connections.
 const noLeafLimit = 1 << 24

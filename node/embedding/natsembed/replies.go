@@ -13,8 +13,10 @@ import (
 
 const (
 	// replyLifetime is how long a user may pass on a reply subject that it has received.
+	// A user can keep that subject alive for longer, by passing the request between two nodes or users.
 	replyLifetime = 10 * time.Minute
 	// generationBytes bounds each of the two generations of receivedReplies. An entry costs replyOverheadBytes beside its subjects.
+	// So a node remembers about 30,000 reply subjects.
 	generationBytes    = 5 << 20
 	replyOverheadBytes = 96
 )

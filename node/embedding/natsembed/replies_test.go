@@ -22,7 +22,7 @@ func TestReceivedRepliesEndByAgeBySizeAndWithTheirRight(t *testing.T) {
 	if !has("first", start.Add(replyLifetime-1)) || has("first", start.Add(replyLifetime)) {
 		t.Error("a reply subject must last for its lifetime, which the user's own request does not extend")
 	}
-	const kept = 30_000 // as users.md says
+	const kept = 30_000 // as the comment of generationBytes says
 	name := func(i int) string { return fmt.Sprintf("_INBOX_own.%031d", i) }
 	for i := range 4 * kept {
 		r.add("ask.any", name(i), nil, start)

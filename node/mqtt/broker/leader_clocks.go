@@ -12,6 +12,8 @@ import (
 const (
 	// hostTimeout is the silence after which the leader ends the connections of a host. An election takes up to two
 	// seconds more, so the will of a device that dies with its node is out within 15 s.
+	// Session expiries and will delays count from that moment, because nobody has recorded the time of the crash.
+	// This departs from MQTT-4.1.0-2 and MQTT-3.1.2-8.
 	hostTimeout = 10 * ticksPerSecond
 	// maxDue bounds the wills and expiries of one batch.
 	maxDue = 512

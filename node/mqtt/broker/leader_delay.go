@@ -13,6 +13,7 @@ import (
 //
 // Such an update waits in the open batch, so each later command of this account follows it in the log. A new subscription
 // ends the wait. The host keeps its request meanwhile, and repeats it to the next leader.
+// That repetition can replace a value from the time of the election. A backup lacks the updates that still wait.
 
 // retainDelay is at least frontend.LazyDelay.
 func (s *shared) retainDelay() time.Duration {

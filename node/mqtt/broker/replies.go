@@ -14,6 +14,7 @@ import (
 // A NATS client responds to the reply subject of a request, and knows nothing of correlation data. So a device's request gets a
 // reply subject in this host's inbox, and the host turns a response into a message on the response topic, with the correlation
 // data. No text of the device becomes a reply subject. An MQTT client that responds uses the response topic itself.
+// In the other direction, a NATS request that has waited for a device's reconnect may lack its response topic.
 
 // maxOpenRequests is how many of a connection's latest requests can get a response from NATS.
 const maxOpenRequests = 256

@@ -18,6 +18,10 @@ import (
 
 // An absent session gets the messages of other clusters' devices from their copies, which no NATS program notices. But imports,
 // mappings and the permissions of leaf links see only the subject of a message. This file finds the subjects that they concern.
+//
+// An absent session gets a message through an import, or through a link that permits only some subjects, only if its leader knows
+// that setting. The leader does not know the settings of another cluster, or the JWT of another member's link. It learns the
+// settings of a new uplink after two seconds.
 
 // borders has lists of NATS filters. Nobody changes a stored value.
 type borders struct {

@@ -1,6 +1,8 @@
 // Package certs serves the certificate that an operator has configured for this member
 // ([cluster.tls]) to the mesh and to the NATS routes. It picks up renewed files without a
 // restart and warns before the certificate expires. A Reloader is safe for concurrent use.
+//
+// An expired certificate fails only new connections, so the cluster works until a link breaks.
 package certs
 
 import (

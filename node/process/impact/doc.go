@@ -10,4 +10,5 @@
 // itself in a reload. The node's [Judge] compares it with what runs, so all three get the same words.
 //
 // A fault that the running files have too is never a reason to refuse an edit. A start asks nothing here.
+// The comparison cannot know whether the settings of gateways are right, and it assumes that an absent member has the same files.
 package impact

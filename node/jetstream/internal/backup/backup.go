@@ -41,6 +41,7 @@ const (
 )
 
 // Bounds for a client beyond a leaf connection, whose line may be slow. All other traffic of that line waits behind the window.
+// With them, a stream's backup or restore needs a line of about 32 kbit/s.
 const (
 	leafChunk, leafWindow = 16 << 10, 64 << 10
 	// LeafTimeout replaces AckTimeout and ChunkTimeout.

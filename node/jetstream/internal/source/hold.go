@@ -15,6 +15,7 @@ import (
 //
 // The machine begins a hold in both cases. The leader notes the time, and asks the hub how far the site has ever come. That floor
 // is a sequence of one history. Each shift replaces it with the time, however much later the mirror meets the other history.
+// If the site's clock misses a later downtime, that time can also hold back commands from after the first start.
 //
 // A hub of release 1.1 names only its consumer's ack floor, which a request for messages lowers. So the leader commits the floor first.
 

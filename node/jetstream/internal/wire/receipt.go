@@ -13,6 +13,7 @@ const receiptHeader = "Holdfast-Receipt"
 
 // Receipt is the last ack of a source. Flow control acknowledges only now and then, and a consumer that gets other filters
 // or is deleted forgets its deliveries. A work queue would then keep messages that the source has copied.
+// It may still keep the last ones if the source is edited while the line is down.
 type Receipt struct {
 	Seq     uint64 // of the last copied message; 0 for no receipt
 	Date    int64  // of that message at the origin, which tells it from that of another history

@@ -12,6 +12,7 @@ import (
 // Loss, so a late ack never lowers a count that its message is not part of.
 
 // maxRevocable bounds the exact sequences of one cause. The lowest ones go first. It is part of the meaning of an entry.
+// An ack of NATS Streaming revokes no loss.
 const maxRevocable = 1 << 14
 
 // AllowRevoking follows the Add of a single delivered message, and lets Revoke take it back.

@@ -61,6 +61,7 @@ func parse(value string) (rule Rule) {
 }
 
 // appendTokens appends those of the rule's tokens that the subject has, with dots between them.
+// So the subjects that have none of them share one key.
 func (r Rule) appendTokens(dst []byte, subject string) []byte {
 	for left, first := r>>1, true; left != 0 && subject != ""; left >>= 1 {
 		var token string

@@ -9,6 +9,7 @@ import (
 // A consumer with order per key delivers the oldest message whose key is free. Its cursor passes the other
 // messages; see package keyorder. An unacknowledged message holds its key, and so does a dead letter that has
 // no copy yet.
+// A late ack does not stop the move of that dead letter.
 //
 // Free keys with waiting messages come before the messages at the cursor. A long search for one of them does
 // not stop the cursor, but the key counts as in flight meanwhile. So the number of keys stays within

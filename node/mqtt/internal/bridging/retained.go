@@ -15,6 +15,8 @@ import (
 // The log knows which values are unconfirmed. The line goes through those in rounds. It leaves a value alone while that is in the
 // backlog. One that has crossed this line with QoS 0 is confirmed by any later response. It queues the others in small portions,
 // and only while nothing else waits.
+//
+// After no_retain is removed, the earlier values cross only with resend_retained.
 
 const (
 	// A message with QoS 0 and its retained copy reach the leader by different ways. The line remembers the message for so many rounds,

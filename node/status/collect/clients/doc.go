@@ -3,6 +3,7 @@
 // Only its own member knows a connection, so a [Directory] asks the others through the mesh when somebody looks. Nothing is sent
 // otherwise, and no rule of the protocol depends on these frames. Each member returns the first clients of a page, and the
 // one that has asked merges them with the MQTT sessions of its own state.
+// HTTP requests and leaf nodes are not listed, and bridges have no counters.
 //
 //	client.go     what a client is, and how the parts of one are merged
 //	selection.go  which connections and sessions a page needs
