@@ -255,17 +255,19 @@ func TestOnlyAnAdministratorClearsARetainedMessage(t *testing.T) {
 	r.as("admin").expect(http.StatusBadRequest, "DELETE /v1/retained?topic=plant/%23", "")
 }
 
-func BenchmarkAPageOf100000Topics(b *testing.B) {
-	r, address := startWithMQTT(b)
-	retainMany(b, address, 100_000)
-	for _, user := range []string{"admin", "sensor"} {
-		for name, prefix := range map[string]string{"root": "", "wide": "many/"} {
-			b.Run(user+"/"+name, func(b *testing.B) {
-				c := r.as(user)
-				for b.Loop() {
-					c.expect(http.StatusOK, "GET /v1/topics?prefix="+prefix, "")
-				}
-			})
+func BenchmarkAPageOfTopics(b *testing.B) {
+	for _, topics := range []int{10_000, 100_000} {
+		r, address := startWithMQTT(b)
+		retainMany(b, address, topics)
+		for _, user := range []string{"admin", "sensor"} {
+			for name, prefix := range map[string]string{"root": "", "wide": "many/"} {
+				b.Run(fmt.Sprint(user, "/", name, "/", topics), func(b *testing.B) {
+					c := r.as(user)
+					for b.Loop() {
+						c.expect(http.StatusOK, "GET /v1/topics?prefix="+prefix, "")
+					}
+				})
+			}
 		}
 	}
 }

@@ -96,5 +96,6 @@ var machineLayers = map[string]layer{
 	machinePart + "wildcard":   {pure: true, imports: []string{machinePart + "ram"}},
 	machinePart + "workbudget": {pure: true},
 
-	"internal/heap": {pure: true},
+	"internal/heap":   {pure: true},
+	"internal/sorted": {pure: true},
 }

@@ -15,7 +15,7 @@ var mqttLayers = map[string]layer{
 	"internal/mosquitto/openssl": {},
 	"internal/passwords":         {},
 
-	"internal/mqtt/topictree": {pure: true},
+	"internal/mqtt/topictree": {pure: true, imports: []string{"internal/sorted"}},
 	"internal/mqtt/mqttlog":   {pure: true, imports: []string{"protocol"}},
 
 	"internal/mosquitto/database": {pure: true, imports: []string{"internal/mqtt/packet"}},

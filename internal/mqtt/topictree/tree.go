@@ -10,6 +10,8 @@ package topictree
 import (
 	"math"
 	"strings"
+
+	"holdfast/internal/sorted"
 )
 
 const (
@@ -21,6 +23,7 @@ const (
 type Tree[T any] struct {
 	root        node[T]
 	keys, nodes int
+	orders      map[*node[T]]*sorted.Set // the tokens of the children of wide nodes; nil unless the tree is Browsable
 }
 
 // node keeps a single child without a map, because most nodes have at most one.
@@ -30,6 +33,7 @@ type node[T any] struct {
 	children map[string]*node[T]
 	value    T
 	hasValue bool
+	keys     uint32 // its own, and those below it
 }
 
 func (n *node[T]) child(token string) *node[T] {
@@ -84,17 +88,19 @@ func (t *Tree[T]) Get(key string) *T {
 
 // Put is like Get, but adds a missing key with the zero value.
 func (t *Tree[T]) Put(key string) (value *T, added bool) {
+	if value := t.Get(key); value != nil {
+		return value, false
+	}
 	n := &t.root
 	for token := range strings.SplitSeq(key, ".") {
 		child := n.child(token)
 		if child == nil {
 			child = n.addChild(token)
+			t.addToOrder(n, child.token)
 			t.nodes++
 		}
 		n = child
-	}
-	if n.hasValue {
-		return &n.value, false
+		n.keys++
 	}
 	n.hasValue = true
 	t.keys++
@@ -122,8 +128,12 @@ func (t *Tree[T]) deleteBelow(n *node[T], key string) (found bool) {
 		child.value = zero
 		child.hasValue = false
 	}
-	if !child.hasValue && child.only == nil && child.children == nil {
+	if found {
+		child.keys--
+	}
+	if child.keys == 0 {
 		n.removeChild(token)
+		t.removeFromOrder(n, token)
 		t.nodes--
 	}
 	return found

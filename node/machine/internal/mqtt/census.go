@@ -82,9 +82,12 @@ func (r *Registry) RetainedAt(subject string) (one mqttlog.Retained, exists bool
 }
 
 // RetainedChildren is topictree.Tree.Children for the subjects of the retained messages.
-func (r *Registry) RetainedChildren(prefix string) iter.Seq[string] {
-	return r.retained.Children(prefix)
+func (r *Registry) RetainedChildren(prefix, first string) iter.Seq[string] {
+	return r.retained.Children(prefix, first)
 }
+
+// CountRetainedBelow is topictree.Tree.CountBelow for the same.
+func (r *Registry) CountRetainedBelow(prefix string) int { return r.retained.CountBelow(prefix) }
 
 // RetainedBelow is topictree.Tree.Below for the same.
 func (r *Registry) RetainedBelow(prefix string) iter.Seq[[]byte] { return r.retained.Below(prefix) }

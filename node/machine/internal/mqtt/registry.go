@@ -63,6 +63,7 @@ func (all *Accounts) newRegistry(account string, serial uint64) *Registry {
 		saved: saved{serial: serial}, all: all, Account: account,
 		sessions: map[string]*Session{}, connected: map[mqttlog.Connection]*Session{},
 		hosts: map[uint64]int{}, groups: map[uint64]*Group{}, separate: map[string][]*Session{},
+		retained: topictree.Browsable[mqttlog.Retained](),
 	}
 	all.byName[account] = r
 	return r

@@ -53,7 +53,7 @@ func (r *Registry) forgetRetained(stored string, seq uint64) {
 
 func (r *Registry) clearRetained() {
 	r.forgetValues()
-	r.retained = topictree.Tree[mqttlog.Retained]{}
+	r.retained = topictree.Browsable[mqttlog.Retained]()
 	r.chargeRetained(-r.retainedMemory)
 }
 

@@ -31,7 +31,7 @@ func VisitRetained(loop Loop, account string, visit func(r *machine.MQTTRegistry
 
 func eachRetained(r *machine.MQTTRegistry) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for first := range r.RetainedChildren("") {
+		for first := range r.RetainedChildren("", "") {
 			if _, exists := r.RetainedAt(first); exists && !yield([]byte(first)) {
 				return
 			}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"strings"
 	"time"
 
@@ -176,11 +175,11 @@ func (s *search) steps(m *machine.Machine) iter.Seq[struct{}] {
 			return !ended
 		}
 		for _, r := range streamstats.RegistriesOf(m, s.Account) {
-			for token := range r.RetainedChildren(s.parent) {
+			for token := range r.RetainedChildren(s.parent, s.After) {
 				if s.wants(token) {
 					s.add(r, token, goesOn)
 				}
-				if !goesOn() {
+				if len(s.found) > s.Limit || !goesOn() {
 					return
 				}
 			}
@@ -191,11 +190,7 @@ func (s *search) steps(m *machine.Machine) iter.Seq[struct{}] {
 func levelOf(token string) string { return natsmap.Filter{Pattern: token}.String() }
 
 func (s *search) wants(token string) bool {
-	isBeyondPage := len(s.found) > s.Limit && token > s.found[s.Limit].token
-	if token <= s.After || isBeyondPage {
-		return false
-	}
-	return s.Match == "" || strings.Contains(strings.ToLower(levelOf(token)), s.Match)
+	return token != s.After && (s.Match == "" || strings.Contains(strings.ToLower(levelOf(token)), s.Match))
 }
 
 func (s *search) add(r *machine.MQTTRegistry, token string, goesOn func() bool) {
@@ -203,21 +198,24 @@ func (s *search) add(r *machine.MQTTRegistry, token string, goesOn func() bool) 
 	if s.parent != "" {
 		row.subject = s.parent + "." + token
 	}
-	for subject := range r.RetainedBelow(row.subject) {
-		if s.MayReceive == nil || s.MayReceive(string(subject)) {
-			row.Below++
+	row.Below = s.countBelow(r, row.subject, goesOn)
+	if _, isRetained := r.RetainedAt(row.subject); row.Below > 0 || isRetained && s.sees(row.subject) {
+		s.found = append(s.found, row)
+	}
+}
+
+// countBelow counts the retained messages below a subject that the reader sees.
+func (s *search) countBelow(r *machine.MQTTRegistry, subject string, goesOn func() bool) (count int) {
+	if s.MayReceive == nil {
+		return r.CountRetainedBelow(subject)
+	}
+	for below := range r.RetainedBelow(subject) {
+		if s.MayReceive(string(below)) {
+			count++
 		}
 		if !goesOn() {
-			return
+			break
 		}
 	}
-	_, isRetained := r.RetainedAt(row.subject)
-	if row.Below == 0 && !(isRetained && s.sees(row.subject)) {
-		return
-	}
-	at, exists := slices.BinarySearchFunc(s.found, token, func(t Topic, token string) int { return strings.Compare(t.token, token) })
-	if !exists { // a level that is removed and added during the search may come twice
-		s.found = slices.Insert(s.found, at, row)
-		s.found = s.found[:min(len(s.found), s.Limit+1)]
-	}
+	return count
 }
