@@ -33,14 +33,14 @@ var mqttLayers = map[string]layer{
 	"test/servers/farbroker/farserver": {imports: []string{"test/servers/farbroker"}},
 
 	machinePart + "mqtt": {pure: true, imports: []string{
-		"internal/heap", "internal/losscause", "internal/mqtt/mqttlog", "internal/mqtt/packet", "internal/mqtt/topictree", "protocol",
+		"internal/heap", "internal/sorted", "internal/losscause", "internal/mqtt/mqttlog", "internal/mqtt/packet", "internal/mqtt/topictree", "protocol",
 		machinePart + "checkpoint", machinePart + "command", machinePart + "msgindex", machinePart + "msgstore", machinePart + "ram",
 		"internal/feature", "internal/mqtt/natsmap", machinePart + "workbudget",
 	}},
 	"node/mqtt/broker/watch": {pure: true, external: []string{natsSchema}, imports: []string{"internal/mqtt/natsmap", "internal/mqtt/topictree"}},
 	"node/mqtt/broker": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
 		"internal/mqtt/bridge", "node/mqtt/internal/bridging", "node/mqtt/broker/watch",
-		"internal/header", "internal/heap", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
+		"internal/header", "internal/heap", "internal/sorted", "internal/mqtt/mqttlog", "internal/mqtt/natsmap", "internal/mqtt/packet", "internal/mqtt/sparkplug", "internal/mqtt/topictree",
 		"protocol", "node/machine", "node/mqtt/broker/device", "node/serving/frontend", "node/mqtt/conversion", "internal/reserved",
 		"internal/mosquitto/conf", "node/mqtt/mosquittoimport",
 	}},

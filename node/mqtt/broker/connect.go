@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"strconv"
 
 	natsheader "holdfast/internal/header"
 	"holdfast/internal/mqtt/mqttlog"
@@ -49,6 +50,9 @@ func (h *host) charge(c *conn, bytes int64) {
 	c.memory = bytes
 }
 
+// assignedPrefix begins each client ID that this host assigns.
+func (h *host) assignedPrefix() string { return fmt.Sprintf("auto-%016x-", h.Host) }
+
 // connect begins a connection.
 func (h *host) connect(in *device.Input) {
 	login := in.Packet.Login
@@ -57,7 +61,7 @@ func (h *host) connect(in *device.Input) {
 	h.takeFileTerms(c)
 	c.greeting = &greeting{cost: in.Cost}
 	if c.clientID == "" { // MQTT-3.1.3-6
-		c.clientID = fmt.Sprintf("auto-%016x-%d", h.Host, c.id.Number)
+		c.clientID = h.assignedPrefix() + strconv.FormatUint(c.id.Number, 10)
 		c.terms.isNamedByHost = true
 		c.link.AssignID(c.clientID)
 	}
@@ -90,6 +94,7 @@ func (h *host) requestSession(c *conn) {
 	command := &c.greeting.command
 	c.pipeline.progressAt = h.ticks
 	h.byID[c.clientID] = c
+	h.sortedIDs.Add(c.clientID)
 	h.system.mostClients = max(h.system.mostClients, len(h.byID))
 	if h.hasOutage() {
 		h.connectLocally(c, command, c.greeting.will)

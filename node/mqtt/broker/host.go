@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
+	"holdfast/internal/sorted"
 	"holdfast/node/machine"
 	"holdfast/node/mqtt/broker/device"
 	"holdfast/node/mqtt/broker/watch"
@@ -23,13 +24,14 @@ const (
 // host serves the connections of this member.
 type host struct {
 	*shared
-	byLink   map[device.Link]*conn
-	byNumber map[uint64]*conn
-	byID     map[string]*conn   // those that are not ending
-	numbered uint64             // connections so far
-	hasPeers bool               // another member has been linked
-	arrivals []*conn            // oldest first; see arrivals.go
-	redials  map[string][]*conn // by client ID; see redial.go
+	byLink    map[device.Link]*conn
+	byNumber  map[uint64]*conn
+	byID      map[string]*conn   // those that are not ending
+	sortedIDs sorted.Set         // the keys of byID
+	numbered  uint64             // connections so far
+	hasPeers  bool               // another member has been linked
+	arrivals  []*conn            // oldest first; see arrivals.go
+	redials   map[string][]*conn // by client ID; see redial.go
 	// arrivalsByID counts the arrivals of each client ID.
 	arrivalsByID map[string]int
 	// unreported has the ended connections whose Detach waits for their last messages, by client ID.

@@ -79,6 +79,7 @@ func (h *host) end(c *conn, why packet.Error, fate willFate) {
 	c.farewell = &why
 	if h.byID[c.clientID] == c {
 		delete(h.byID, c.clientID)
+		h.sortedIDs.Remove(c.clientID)
 	}
 	if c.lingering == notLingering {
 		h.stopDeliveries(c)

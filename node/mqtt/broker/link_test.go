@@ -35,6 +35,17 @@ func TestLinkLearnsItsAssignedIDAndShowsItsRateLimit(t *testing.T) {
 	expect(t, "the limit", peers[0].Limit, c.rateLimit)
 }
 
+func TestUnnamedPeersAreThoseWithAnAssignedID(t *testing.T) {
+	r := newRig(t)
+	unnamed := r.connect("", nil)
+	for _, id := range []string{"a", unnamed.assignedID + "0", "pump"} {
+		r.connect(id, nil)
+	}
+	peers := slices.Collect(r.broker.UnnamedPeers())
+	expect(t, "the connections", len(peers), 1)
+	expect(t, "the client ID", peers[0].ClientID, unnamed.assignedID)
+}
+
 func TestOnlyATakeoverDisplacesALink(t *testing.T) {
 	r := newRig(t)
 	first, second := r.connect("pump", nil), r.connect("pump", nil)

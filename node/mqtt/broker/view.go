@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"strings"
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/packet"
@@ -71,14 +72,46 @@ func (h *host) noteEnding(c *conn) {
 	e.newer[key] = p
 }
 
-// Peers yields the open connections and the last ended ones, in no order. The member may go on between two steps.
+// The member may go on between two steps of the following iterators.
+
+// Peers yields the open connections, and then the last ended ones.
 func (b *Broker) Peers() iter.Seq[Peer] {
 	return func(yield func(Peer) bool) {
-		for _, c := range b.host.byID {
-			if c.state == open && !yield(c.peer()) {
+		for p := range b.OpenPeers("") {
+			if !yield(p) {
 				return
 			}
 		}
+		b.EndedPeers()(yield)
+	}
+}
+
+// OpenPeers yields the open connections in the order of their client IDs, from first on.
+func (b *Broker) OpenPeers(first string) iter.Seq[Peer] {
+	return func(yield func(Peer) bool) {
+		for id := range b.host.sortedIDs.From(first) {
+			if c := b.host.byID[id]; c.state == open && !yield(c.peer()) {
+				return
+			}
+		}
+	}
+}
+
+// UnnamedPeers yields the open connections whose client ID the host has assigned.
+func (b *Broker) UnnamedPeers() iter.Seq[Peer] {
+	return func(yield func(Peer) bool) {
+		prefix := b.host.assignedPrefix()
+		for p := range b.OpenPeers(prefix) {
+			if !strings.HasPrefix(p.ClientID, prefix) || p.IsNamedByHost && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// EndedPeers yields the last ended connections, in no order.
+func (b *Broker) EndedPeers() iter.Seq[Peer] {
+	return func(yield func(Peer) bool) {
 		for _, generation := range [...]map[endingKey]Peer{b.host.endings.older, b.host.endings.newer} {
 			for _, p := range generation {
 				if !yield(p) {

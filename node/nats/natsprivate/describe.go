@@ -42,11 +42,14 @@ func DescribeClients(s *server.Server) iter.Seq[server.ConnInfo] {
 // describeClient returns false for a device, and for a client in this process.
 func describeClient(c unsafe.Pointer, info *server.ConnInfo) bool {
 	l, d, f := layout(), deviceFields(), countedFields()
+	if *at[unsafe.Pointer](c, l.mqtt) != nil { // it is set before the server lists the client, so it needs no lock
+		return false
+	}
 	mu := at[sync.RWMutex](c, l.mu)
 	mu.RLock()
 	defer mu.RUnlock()
 	port := *at[uint16](c, f.port)
-	if *at[int](c, l.kind) != server.CLIENT || *at[unsafe.Pointer](c, l.mqtt) != nil || port == 0 {
+	if *at[int](c, l.kind) != server.CLIENT || port == 0 {
 		return false
 	}
 	opts := at[server.ClientOpts](c, l.opts)

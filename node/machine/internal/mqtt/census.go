@@ -13,6 +13,17 @@ import (
 // EachSession yields the sessions in no particular order.
 func (r *Registry) EachSession() iter.Seq[*Session] { return maps.Values(r.sessions) }
 
+// SessionsFrom yields the sessions in the order of their client IDs, from first on.
+func (r *Registry) SessionsFrom(first string) iter.Seq[*Session] {
+	return func(yield func(*Session) bool) {
+		for id := range r.clientIDs.From(first) {
+			if !yield(r.sessions[id]) {
+				return
+			}
+		}
+	}
+}
+
 // EachGroup yields the shared subscriptions in no particular order.
 func (r *Registry) EachGroup() iter.Seq[*Group] { return maps.Values(r.groups) }
 

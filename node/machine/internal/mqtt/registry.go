@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/topictree"
+	"holdfast/internal/sorted"
 	"holdfast/node/machine/internal/command"
 )
 
@@ -27,6 +28,7 @@ type Registry struct {
 	Tally                       Tally
 
 	sessions  map[string]*Session   // by client ID
+	clientIDs sorted.Set            // the keys of sessions
 	separate  map[string][]*Session // the sessions of strangers, by mqttlog.PresentedID
 	connected map[mqttlog.Connection]*Session
 	hosts     map[uint64]int // counts the connected sessions

@@ -193,6 +193,7 @@ func (r *Registry) newSession(clientID string, serial uint64) *Session {
 	s := &Session{ClientID: clientID}
 	s.queue = queue{saved: saved{serial: serial}, registry: r, session: s}
 	r.sessions[clientID] = s
+	r.clientIDs.Add(clientID)
 	r.addIfSeparate(s)
 	return s
 }
@@ -304,6 +305,7 @@ func (r *Registry) end(s *Session) {
 	r.strip(s)
 	r.ledger.inherit(&s.queue)
 	delete(r.sessions, s.ClientID)
+	r.clientIDs.Remove(s.ClientID)
 	r.removeIfSeparate(s)
 	if s.Bridge != nil {
 		r.bridges = without(r.bridges, s)

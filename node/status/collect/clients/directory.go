@@ -135,8 +135,8 @@ func (d *Directory) sessionsOf(q Query) ([]nodestatus.Session, error) {
 	}
 	if q.ID == "" {
 		page := selection{Query: q}
-		return source.ListSome(q.Account, func(clientID, login string) bool {
-			return page.admits(MQTT, clientID, &Connection{User: d.Server.UserOf(login)})
+		return source.ListSome(q.Account, page.firstName(), func(clientID, login string) (isWanted, goesOn bool) {
+			return page.admits(MQTT, clientID, &Connection{User: d.Server.UserOf(login)}), !page.endsBefore(clientID)
 		})
 	}
 	if clientID, isMQTT := clientIDOf(q.ID); isMQTT {

@@ -33,31 +33,48 @@ type record struct {
 	connection    counter // the same before and after its end
 }
 
-// records returns the wanted connections of all accounts at this member, without their rates. It shows the others to skip. The loop
-// calls both functions too, and they must not keep a record.
-func (d *Directory) records(isWanted func(*record) bool, skip func(*record)) ([]record, error) {
+// scan is one pass over the connections of this member.
+type scan struct {
+	isWanted func(*record) bool
+	// devices yields the connections of an account's broker. It may leave out those that neither isWanted nor skip needs.
+	devices func(account string, b *broker.Broker) iter.Seq[broker.Peer]
+	skip    func(*record) // gets the connections that are not wanted
+}
+
+func allDevices(_ string, b *broker.Broker) iter.Seq[broker.Peer] { return b.Peers() }
+
+// records returns the wanted connections of all accounts at this member, without their rates. The loop calls the functions
+// of the scan too, and they must not keep a record.
+func (d *Directory) records(s scan) ([]record, error) {
 	var r record // one for all connections, so that a skipped one allocates nothing
 	keeps := func() bool {
-		if isWanted(&r) {
+		if s.isWanted(&r) {
 			return true
 		}
-		skip(&r)
+		s.skip(&r)
 		return false
 	}
-	devices, err := streamstats.Gather(d.Loop, func(*machine.Machine) iter.Seq[*record] {
+	var devices []record
+	// A skipped connection is a step too, so that no turn of the loop grows with the fleet.
+	_, err := streamstats.Gather(d.Loop, func(*machine.Machine) iter.Seq[struct{}] {
 		at := streamstats.MomentOf(d.Clock)
-		return func(yield func(*record) bool) {
+		return func(yield func(struct{}) bool) {
 			for _, account := range d.brokerAccounts() {
-				if b := d.Broker(account); b != nil { // the member may have stopped it between two turns
-					for p := range b.Peers() {
-						if r = d.recordOfDevice(account, &p, at); keeps() && !yield(&r) {
-							return
-						}
+				b := d.Broker(account)
+				if b == nil { // the member may have stopped it between two turns
+					continue
+				}
+				for p := range s.devices(account, b) {
+					if r = d.recordOfDevice(account, &p, at); keeps() {
+						devices = append(devices, r)
+					}
+					if !yield(struct{}{}) {
+						return
 					}
 				}
 			}
 		}
-	}, func(r *record) record { return *r })
+	}, func(step struct{}) struct{} { return step })
 	if err != nil {
 		return nil, err
 	}
@@ -156,18 +173,22 @@ func (d *Directory) recordOfServer(info *server.ConnInfo) record {
 // collect returns the connections of this member that a query selects. It is complete only for the clients of listing.first.
 func (d *Directory) collect(q Query) (*listing, error) {
 	isOnlyAccount := !d.Server.HasOtherAccounts(q.Account)
-	read := func(skip func(*record)) ([]record, error) {
-		page := selection{Query: q}
-		return d.records(func(r *record) bool {
+	read := func(skip func(*record), showsAll bool) ([]record, error) {
+		page := &selection{Query: q}
+		s := scan{skip: skip, devices: page.devices, isWanted: func(r *record) bool {
 			return (r.account == q.Account || r.account == "" && isOnlyAccount) && page.admits(r.protocol, r.name, &r.Connection)
-		}, skip)
+		}}
+		if showsAll {
+			s.devices = allDevices
+		}
+		return d.records(s)
 	}
 	var records []record
 	var err error
 	if q.WithTraffic {
 		records, err = d.sampler.measure(read)
 	} else {
-		records, err = read(func(*record) {})
+		records, err = read(func(*record) {}, false)
 	}
 	if err != nil {
 		return nil, err

@@ -53,8 +53,8 @@ func (d *Directory) rankHere(filter *nodestatus.ClientFilter) (*nodestatus.Clien
 	if filter.Averaged {
 		sampler = &d.averager
 	}
-	records, err := sampler.measure(func(skip func(*record)) ([]record, error) {
-		return d.records(func(*record) bool { return true }, skip)
+	records, err := sampler.measure(func(skip func(*record), _ bool) ([]record, error) {
+		return d.records(scan{isWanted: func(*record) bool { return true }, devices: allDevices, skip: skip})
 	})
 	if err != nil {
 		return nil, err

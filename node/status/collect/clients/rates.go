@@ -53,8 +53,9 @@ type sampler struct {
 	forget  *time.Timer
 }
 
-// reader returns some connections, and shows all others to skip.
-type reader func(skip func(*record)) ([]record, error)
+// reader returns some connections, and shows others to skip. Without showsAll, those need only include the open connections
+// whose heir it returns.
+type reader func(skip func(*record), showsAll bool) ([]record, error)
 
 // measure returns the result of read with the rates filled in. It waits for up to rateWindow.
 func (s *sampler) measure(read reader) ([]record, error) {
@@ -105,16 +106,15 @@ func takeSample(read reader, isKept bool) ([]record, *sample, error) {
 		if isKept || (r.heir.account != "" && r.heir.clientID == "") {
 			note(r)
 		}
-	})
+	}, isKept)
 	for i := range records {
 		note(&records[i])
 	}
 	return records, s, err
 }
 
-// setRates counts ended connections too, or a script that connects for each message would have no rate.
-func setRates(records []record, before, now *sample) {
-	// The heir of a connection that has ended has also got the messages from before the first sample.
+// inheritances returns the counts of the first sample that have passed to an heir, because their connection has ended since.
+func inheritances(before, now *sample) map[counter]counts {
 	inherited := map[counter]counts{}
 	for key, old := range before.readings {
 		if _, hasHeir := now.readings[old.heir]; !hasHeir {
@@ -128,6 +128,12 @@ func setRates(records []record, before, now *sample) {
 			inherited[old.heir] = sum
 		}
 	}
+	return inherited
+}
+
+// setRates counts ended connections too, or a script that connects for each message would have no rate.
+func setRates(records []record, before, now *sample) {
+	inherited := sync.OnceValue(func() map[counter]counts { return inheritances(before, now) }) // it visits all connections
 	seconds := now.at.Sub(before.at).Seconds()
 	for i := range records {
 		r := &records[i]
@@ -135,7 +141,11 @@ func setRates(records []record, before, now *sample) {
 		if !wasSampled && r.serverID != 0 && r.Since.Before(before.at) {
 			continue // it was closing, and so in neither of the server's lists
 		}
-		t, present, heritage := &r.traffic, countsOf(&r.traffic), inherited[r.counter]
+		t, present := &r.traffic, countsOf(&r.traffic)
+		var heritage counts
+		if isHeir := r.counter.number == 0; isHeir && present != old.counts {
+			heritage = inherited()[r.counter]
+		}
 		for i, rate := range [...]*float64{&t.In.MessagesPerS, &t.In.BytesPerS, &t.Out.MessagesPerS, &t.Out.BytesPerS} {
 			// The broker may have forgotten an ended connection, so the counts can fall.
 			*rate = float64(present[i]-min(present[i], old.counts[i]+heritage[i])) / seconds

@@ -46,7 +46,7 @@ func TestRatesCountEachMessageOnce(t *testing.T) {
 		}
 		synctest.Test(t, func(t *testing.T) {
 			var s sampler
-			got, _ := s.measure(func(func(*record)) ([]record, error) {
+			got, _ := s.measure(func(func(*record), bool) ([]record, error) {
 				sent = 0
 				for range 40 {
 					act()
@@ -71,7 +71,7 @@ func TestSamplesAreTakenAndKeptOnlyWhileSomebodyAsks(t *testing.T) {
 		ask := func(wantReads int, wantWait time.Duration) {
 			t.Helper()
 			asked := time.Now()
-			got, _ := s.measure(func(func(*record)) ([]record, error) {
+			got, _ := s.measure(func(func(*record), bool) ([]record, error) {
 				reads++
 				return []record{sending(counter{number: 1}, uint64(time.Since(began).Milliseconds()))}, nil
 			})
@@ -98,7 +98,7 @@ func TestARateIsThatOfTheLastSecondWheneverSomebodyHasAskedBefore(t *testing.T) 
 		synctest.Test(t, func(t *testing.T) {
 			var s sampler
 			limitedAt := time.Now().Add(2 * time.Second)
-			read := func(func(*record)) ([]record, error) { // 5,000 messages a second, and then 10
+			read := func(func(*record), bool) ([]record, error) { // 5,000 messages a second, and then 10
 				since := time.Since(limitedAt).Milliseconds()
 				return []record{sending(counter{number: 1}, uint64(10_000+5*min(since, 0)+max(since, 0)/100))}, nil
 			}
@@ -120,7 +120,7 @@ func TestAnAverageHasEveryBurstOfTheLastMinuteWhileSomebodyAsks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, began := &New(Options{}).averager, time.Now()
 		const silentAfter = 3 * time.Minute
-		read := func(func(*record)) ([]record, error) { // 1,000 messages every 5 s
+		read := func(func(*record), bool) ([]record, error) { // 1,000 messages every 5 s
 			return []record{sending(counter{number: 1}, 1000*uint64(min(time.Since(began), silentAfter)/(5*time.Second)))}, nil
 		}
 		for ; time.Since(began) < 5*time.Minute; time.Sleep(5300 * time.Millisecond) {

@@ -33,11 +33,11 @@ func RegistriesOf(m *machine.Machine, account string) []*machine.MQTTRegistry {
 
 // List returns the sessions by account and client ID, each with its first subscriptions.
 func (v Sessions) List(account string) ([]nodestatus.Session, error) {
-	return v.ListSome(account, func(string, string) bool { return true })
+	return v.ListSome(account, "", func(string, string) (isWanted, goesOn bool) { return true, true })
 }
 
-// ListSome is List for the sessions that isWanted accepts. The loop calls that function.
-func (v Sessions) ListSome(account string, isWanted func(clientID, login string) bool) ([]nodestatus.Session, error) {
+// ListSome is List for the sessions that choose wants. The loop shows it those of each account by client ID, from first on.
+func (v Sessions) ListSome(account, first string, choose func(clientID, login string) (isWanted, goesOn bool)) ([]nodestatus.Session, error) {
 	var at Moment
 	var ledger []findings.MQTTLoss
 	each := func(m *machine.Machine) iter.Seq[*machine.MQTTSession] {
@@ -45,9 +45,13 @@ func (v Sessions) ListSome(account string, isWanted func(clientID, login string)
 			at = MomentOf(v.Clock)
 			for _, r := range RegistriesOf(m, account) {
 				ledger = append(ledger, describeCounts(r, r.OpenLedger(at.now), at)...)
-				for s := range r.EachSession() {
-					if isWanted(s.ClientID, s.User) && !yield(s) {
+				for s := range r.SessionsFrom(first) {
+					isWanted, goesOn := choose(s.ClientID, s.User)
+					if isWanted && !yield(s) {
 						return
+					}
+					if !goesOn {
+						break
 					}
 				}
 			}
