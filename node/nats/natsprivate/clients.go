@@ -2,10 +2,12 @@ package natsprivate
 
 import (
 	"cmp"
+	"maps"
 	"net"
 	"reflect"
 	"slices"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -17,12 +19,21 @@ func (c Client) value() reflect.Value { return reflect.NewAt(layout().client, c.
 
 // Clients returns the NATS clients that have reached a server over the network.
 func Clients(s *server.Server) (clients []Client) {
-	unlock := readLock(s)
-	for _, c := range open(s, "clients").Seq2() {
-		clients = append(clients, Client{Sender{c.UnsafePointer()}})
+	for _, c := range withoutDevices(s) {
+		clients = append(clients, Client{Sender{c}})
 	}
-	unlock()
 	return slices.DeleteFunc(clients, func(c Client) bool { return !c.sender.IsNATSClient() || c.socket() == nil })
+}
+
+// withoutDevices returns the clients in the server's table that do not speak MQTT.
+func withoutDevices(s *server.Server) []unsafe.Pointer {
+	unlock := readLock(s)
+	table := *(*map[uint64]unsafe.Pointer)(open(s, "clients").Addr().UnsafePointer())
+	clients := slices.AppendSeq(make([]unsafe.Pointer, 0, len(table)), maps.Values(table))
+	unlock()
+	// The field is set before the table gets the client, so it needs no lock. Without locks, the cache misses of this loop overlap.
+	mqtt := layout().mqtt
+	return slices.DeleteFunc(clients, func(c unsafe.Pointer) bool { return *at[unsafe.Pointer](c, mqtt) != nil })
 }
 
 // FindClient returns the one of Clients that has an ID.

@@ -3,8 +3,6 @@ package natsprivate
 import (
 	"cmp"
 	"iter"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,24 +25,18 @@ var countedFields = sync.OnceValue(func() (f struct{ start, port, outMessages, o
 // reports them. Connz would describe each device too, and allocate a kilobyte for each connection.
 func DescribeClients(s *server.Server) iter.Seq[server.ConnInfo] {
 	return func(yield func(server.ConnInfo) bool) {
-		unlock := readLock(s)
-		clients := slices.Collect(maps.Values(*(*map[uint64]*client)(open(s, "clients").Addr().UnsafePointer())))
-		unlock()
 		var info server.ConnInfo
-		for _, c := range clients {
-			if describeClient(unsafe.Pointer(c), &info) && !yield(info) {
+		for _, c := range withoutDevices(s) {
+			if describeClient(c, &info) && !yield(info) {
 				return
 			}
 		}
 	}
 }
 
-// describeClient returns false for a device, and for a client in this process.
+// describeClient returns false for a client in this process.
 func describeClient(c unsafe.Pointer, info *server.ConnInfo) bool {
 	l, d, f := layout(), deviceFields(), countedFields()
-	if *at[unsafe.Pointer](c, l.mqtt) != nil { // it is set before the server lists the client, so it needs no lock
-		return false
-	}
 	mu := at[sync.RWMutex](c, l.mu)
 	mu.RLock()
 	defer mu.RUnlock()

@@ -129,7 +129,7 @@ func (l *ClientList) Select(f *ClientFilter) error {
 	if err != nil {
 		return fmt.Errorf("select the clients: %w", err)
 	}
-	kept := []ClientRow{}
+	kept := make([]ClientRow, 0, len(l.Clients))
 	for _, c := range l.Clients {
 		switch in, out := c.rates(); {
 		case !f.allows(&c) || !pattern.MatchString(c.Name):

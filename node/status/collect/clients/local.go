@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -54,33 +55,34 @@ func (d *Directory) records(s scan) ([]record, error) {
 		s.skip(&r)
 		return false
 	}
-	var devices []record
-	// A skipped connection is a step too, so that no turn of the loop grows with the fleet.
-	_, err := streamstats.Gather(d.Loop, func(*machine.Machine) iter.Seq[struct{}] {
+	// A skipped connection gives nil, so that it counts too, and no turn of the loop grows with the fleet.
+	devices, err := streamstats.Gather(d.Loop, func(*machine.Machine) iter.Seq[*record] {
 		at := streamstats.MomentOf(d.Clock)
-		return func(yield func(struct{}) bool) {
+		return func(yield func(*record) bool) {
 			for _, account := range d.brokerAccounts() {
 				b := d.Broker(account)
 				if b == nil { // the member may have stopped it between two turns
 					continue
 				}
 				for p := range s.devices(account, b) {
+					var kept *record
 					if r = d.recordOfDevice(account, &p, at); keeps() {
-						devices = append(devices, r)
+						kept = new(r)
 					}
-					if !yield(struct{}{}) {
+					if !yield(kept) {
 						return
 					}
 				}
 			}
 		}
-	}, func(step struct{}) struct{} { return step })
+	}, func(r *record) *record { return r })
 	if err != nil {
 		return nil, err
 	}
+	devices = slices.DeleteFunc(devices, func(r *record) bool { return r == nil })
 	// A connection that ends meanwhile may be reported twice, and must count once.
-	records := devices[:0]
-	places := map[counter]int{}
+	records := make([]record, 0, len(devices))
+	places := make(map[counter]int, len(devices))
 	add := func(r record) {
 		if place, isListed := places[r.connection]; !isListed {
 			places[r.connection] = len(records)
@@ -90,7 +92,7 @@ func (d *Directory) records(s scan) ([]record, error) {
 		}
 	}
 	for _, device := range devices {
-		add(device)
+		add(*device)
 	}
 	for info := range d.Server.Clients() {
 		// The server also has a record of each connection of the broker. Only a failed login is news.

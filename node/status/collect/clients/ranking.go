@@ -76,6 +76,7 @@ func (d *Directory) rankHere(filter *nodestatus.ClientFilter) (*nodestatus.Clien
 
 // appendRows takes the clients of one member, with their traffic.
 func appendRows(rows []nodestatus.ClientRow, account string, clients []*Client) []nodestatus.ClientRow {
+	rows = slices.Grow(rows, len(clients))
 	for _, c := range clients {
 		shown := c.LastEnded
 		if len(c.Connections) > 0 {
