@@ -95,6 +95,7 @@ var FindingKinds = []FindingKind{
 	{"mqtt_weak_certificates", "an MQTT device is connected with a certificate that Mosquitto refuses"}, // only from release 1.1
 	{"refused_device", "a refused message holds an MQTT client up"},                                     // only from sites of 1.1 or earlier
 	{"silent_subjects", "a stream has subjects whose senders have fallen silent"},
+	{"short_history", "a stream keeps too little to notice silent senders"},
 	{"wrong_wildcard", "a stream stays empty, because its subject has a wildcard of MQTT"},
 	{"will_lose_messages", "a consumer will lose unread messages"},
 	{"mqtt_left_messages", "messages wait in an MQTT session whose client ID another user has taken"},

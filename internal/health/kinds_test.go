@@ -38,6 +38,7 @@ var remedyTests = map[string][2]string{
 	"will_lose_messages":     {stories, `await("will_lose_messages"`},
 	"wrong_wildcard":         {stories, `await("wrong_wildcard"`},
 	"silent_subjects":        {stories, `await("silent_subjects"`},
+	"short_history":          {stories, `await("short_history"`},
 	"max_ack_pending":        {stories, `await("max_ack_pending"`},
 	"small_pulls":            {stories, `await("small_pulls"`},
 	"no_worker":              {stories, `await("no_worker"`},

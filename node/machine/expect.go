@@ -94,6 +94,15 @@ func (s *Stream) LastTimeOf(subject string) (LastTime, bool) {
 	return s.lastTime(id), true
 }
 
+// Displaced returns the time of the newest message that max_msgs or max_bytes has removed, without its subject. It is the zero
+// value until this member applies such a removal, so it may differ between members.
+func (s *Stream) Displaced() LastTime {
+	if s.displaced == 0 {
+		return LastTime{}
+	}
+	return LastTime{LogTime: s.displaced, Date: s.messages.Date(s.displaced)}
+}
+
 func (s *Stream) lastTime(id uint32) LastTime {
 	at := s.messages.LogTime(s.messages.LastOfSubject(id))
 	return LastTime{s.messages.Subjects().Name(id), at, s.messages.Date(at)}

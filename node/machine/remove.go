@@ -27,6 +27,9 @@ func (s *Stream) remove(seq uint64, cause losscause.Cause) (work int) {
 	if hasMQTT || len(s.consumers.all) > 0 || len(s.watches) > 0 || registry != nil || mayBeSchedule {
 		r = s.describeRemoval(seq, cause)
 	}
+	if cause == losscause.MaxMsgs || cause == losscause.MaxBytes {
+		s.displaced = s.messages.LogTime(seq)
+	}
 	id, subject, released := s.messages.Remove(seq)
 	if registry != nil {
 		s.machine.channelRemovals.Add(registry, s.incarnation, subject, r)

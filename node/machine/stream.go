@@ -50,6 +50,7 @@ type Stream struct {
 	ledger    *ledger.Ledger   // nil until the stream has counted something; see ledger.go
 	pushback  *ledger.Pushback // nil unless the stream has refused a publisher since it took a message; not replicated
 	review    review
+	displaced int64 // see Displaced; not replicated
 	expiry    expiryTimes
 
 	storedIn uint64 // the last entry that has an EventStored for the stream

@@ -198,6 +198,15 @@ var remedies = map[string]func(t *testing.T, tr *trouble){
 		tr.awaitOnly()
 		tr.awaitMessages(1)
 	},
+	"SHORT": func(_ *testing.T, tr *trouble) {
+		tr.open(jetstream.StreamConfig{MaxMsgs: 2, Metadata: map[string]string{"holdfast.expect_every": "1h"}})
+		tr.fill(3, "x")
+		tr.await("short_history", "cannot notice silent senders", `shorten its metadata "holdfast.expect_every"`)
+		tr.update(func(c *jetstream.StreamConfig) {
+			c.Metadata["holdfast.expect_every"], c.Metadata["holdfast.expect_except"] = "1s", "SHORT.job"
+		})
+		tr.awaitOnly()
+	},
 	"MIRROR": func(t *testing.T, tr *trouble) {
 		tier.NATS(t) // a later skip would leave a stopped mirror on the shared cluster
 		origin := jetstream.StreamConfig{Name: "ORIGIN", Subjects: []string{"origin"}}

@@ -20,6 +20,7 @@ const titles = {
   mqtt_refused: "MQTT clients were refused",
   refused_device: "MQTT clients are held up",
   silent_subjects: "Senders have fallen silent",
+  short_history: "A stream cannot notice silent senders",
   wrong_wildcard: "A stream's subject has a wildcard of MQTT",
   will_lose_messages: "Unread messages will be lost",
   mqtt_left_messages: "MQTT messages wait for another user of a client ID",

@@ -37,7 +37,7 @@ func (r *rig) change(pause time.Duration, reason silence.Reason, changed, silent
 		result.Changes = []silence.Change{{Name: readings, Reason: reason, Count: len(changed), Named: named, Silent: len(silent)}}
 	}
 	r.NoteSilences(result)
-	r.status.Findings = findings.OfSilentSubjects(result.Streams).Findings
+	r.status.Findings = findings.OfSilentSubjects(result).Findings
 	r.pass(0)
 }
 

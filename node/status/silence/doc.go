@@ -4,6 +4,7 @@
 //
 // A subject falls silent at a sample if its last message is older than the stream's period, and if the site has served for
 // that period, or for [MaxGrace]. It stays silent until it gets a message, loses its last message, or is no longer expected.
+// If max_msgs or max_bytes removes messages before then, the sample lists the stream as a [ShortStream].
 //
 // # Restarts and elections
 //

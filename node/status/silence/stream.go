@@ -34,6 +34,13 @@ func newStream(name Name, every time.Duration, silent []machine.LastTime) *Strea
 	return s
 }
 
+// ShortStream is a stream whose limits remove messages before their subjects can count as silent.
+type ShortStream struct {
+	Name
+	Every time.Duration
+	Since int64 // the date of such a message, from the first sample that found one
+}
+
 // NewestFirst orders subjects by their last messages, and then by name.
 func NewestFirst(a, b machine.LastTime) int {
 	return cmp.Or(cmp.Compare(b.LogTime, a.LogTime), cmp.Compare(a.Subject, b.Subject))

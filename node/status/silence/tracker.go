@@ -30,6 +30,7 @@ type Source struct {
 	ID machine.Incarnation
 	// Expectation is zero unless the stream expects regular messages.
 	machine.Expectation
+	Displaced machine.LastTime // see machine.Stream.Displaced
 }
 
 // Index reads the state. It finds no message in a stream that is gone.
@@ -62,6 +63,7 @@ func (v *View) cutoff(every time.Duration, held int64) int64 {
 type Result struct {
 	Streams []*Stream // all that expect regular messages, by account and name
 	Changes []Change
+	Short   []ShortStream
 	View    View
 	// Next is the time of the log at which the next sample is due.
 	Next int64
@@ -73,6 +75,7 @@ type Tracker struct {
 	maxStep time.Duration
 	view    View
 	tracks  map[Name]track
+	short   []ShortStream
 }
 
 // track is what is known of a stream's silent subjects before a sample.
@@ -137,8 +140,25 @@ func (t *Tracker) Sample(now int64, wasAway bool, others []View) (*Result, error
 	for _, name := range slices.SortedFunc(maps.Keys(gone), compareNames) {
 		r.note(&Stream{Name: name}, Removed, gone[name].named, gone[name].unnamed)
 	}
-	t.view, t.tracks = r.View, tracks
+	r.Short = t.findShort(sources, r.View.At-step)
+	t.view, t.tracks, t.short = r.View, tracks, r.Short
 	return r, nil
+}
+
+// findShort returns the streams that have displaced a message which was not overdue at the time of the previous sample.
+// If that was the last message of its subject, no sample sees the silence.
+func (t *Tracker) findShort(sources []Source, previous int64) (all []ShortStream) {
+	for _, source := range sources {
+		if source.Every == 0 || source.Displaced.LogTime == 0 || source.Displaced.LogTime <= previous-int64(source.Every) {
+			continue
+		}
+		short := ShortStream{Name: source.Name, Every: source.Every, Since: source.Displaced.Date}
+		if at := slices.IndexFunc(t.short, func(s ShortStream) bool { return s.Name == source.Name }); at >= 0 {
+			short.Since = t.short[at].Since
+		}
+		all = append(all, short)
+	}
+	return all
 }
 
 func compareNames(a, b Name) int {

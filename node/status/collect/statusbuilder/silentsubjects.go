@@ -58,7 +58,7 @@ func (o *Observer) tickSilences(s *nodestatus.Status) {
 			return
 		}
 		o.journal.NoteSilences(result)
-		list, count := findings.OfSilentSubjects(result.Streams), 0
+		list, count := findings.OfSilentSubjects(result), 0
 		for _, stream := range result.Streams {
 			count += len(stream.Silent)
 		}

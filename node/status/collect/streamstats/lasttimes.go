@@ -18,14 +18,17 @@ type SubjectIndex struct{ Loop Loop }
 // Streams reads the metadata beside the loop, which is safe because a configuration never changes in place.
 func (x SubjectIndex) Streams() ([]silence.Source, error) {
 	type row struct {
-		account string
-		id      machine.Incarnation
-		config  *server.StreamConfig
+		account   string
+		id        machine.Incarnation
+		config    *server.StreamConfig
+		displaced machine.LastTime
 	}
-	rows, err := Gather(x.Loop, (*machine.Machine).EachStream, func(s *machine.Stream) row { return row{accountName(s), s.Incarnation(), s.Config()} })
+	rows, err := Gather(x.Loop, (*machine.Machine).EachStream, func(s *machine.Stream) row {
+		return row{accountName(s), s.Incarnation(), s.Config(), s.Displaced()}
+	})
 	sources := make([]silence.Source, len(rows))
 	for i, r := range rows {
-		sources[i] = silence.Source{Name: silence.Name{Account: r.account, Stream: r.config.Name}, ID: r.id}
+		sources[i] = silence.Source{Name: silence.Name{Account: r.account, Stream: r.config.Name}, ID: r.id, Displaced: r.displaced}
 		sources[i].Expectation, _ = machine.ExpectationOf(r.config)
 	}
 	return sources, err

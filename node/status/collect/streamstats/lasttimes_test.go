@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine"
+	"holdfast/node/status/findings"
 	"holdfast/node/status/silence"
 )
 
@@ -253,5 +254,51 @@ func BenchmarkSilentSubjects(b *testing.B) {
 			b.ReportMetric(float64(slice[len(slice)/2].Microseconds()), "median-µs/slice")
 			b.ReportMetric(float64(slice[len(slice)*99/100].Microseconds()), "p99-µs/slice")
 		})
+	}
+}
+
+// The rule: a sender that stops is reported as silent, or its stream is reported as too short. A stream that keeps enough is not.
+func TestAFullStreamHidesNoSilence(t *testing.T) {
+	const every, steps = time.Minute, 30
+	outcomes := map[string]int{}
+	for seed := range uint64(200) {
+		random, s := rand.New(rand.NewPCG(seed, 0)), newState(t, 0, 0)
+		s.now = time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC).UnixNano()
+		config := server.StreamConfig{Name: "R", Subjects: []string{"r.>"}, Metadata: map[string]string{machine.ExpectEveryKey: "1m"}}
+		if size := 1 + random.Int64N(100); seed%2 == 0 {
+			config.MaxMsgs = size
+		} else {
+			config.MaxBytes = 200 + 100*size
+		}
+		normal, _ := machine.NormalizeStream(&config, machine.Limits{}, false)
+		stream := s.apply(func(b *machine.Batch) { b.CreateStream(normal) }).Stream
+		var arrivals []int64
+		publish := func(subject string) {
+			s.apply(func(b *machine.Batch) {
+				b.Publish(stream.Incarnation(), []byte(subject), nil, make([]byte, random.IntN(100)))
+			})
+			arrivals = append(arrivals, stream.LogTime(stream.LastSeq()))
+		}
+		tracker, reported := silence.NewTracker(SubjectIndex{s.visit}, nil, silence.LongStep), map[string]int{}
+		publish("r.dead")
+		for step := range steps {
+			for range 1 + random.IntN(10) {
+				publish("r.busy")
+			}
+			r, err := tracker.Sample(s.now, step == 0, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			maps.Copy(reported, findings.OfSilentSubjects(r).Counts)
+			removed := stream.State().FirstSeq - 1
+			if isShort := removed > 0 && s.now-arrivals[removed-1] < int64(every+silence.LongStep); isShort != (len(r.Short) > 0) {
+				t.Fatalf("seed %d, step %d: got %+v", seed, step, r.Short)
+			}
+			s.now += int64(silence.LongStep)
+		}
+		outcomes[fmt.Sprint(slices.Sorted(maps.Keys(reported)))]++
+	}
+	if outcomes["[]"] > 0 || outcomes["[short_history]"] == 0 || outcomes["[silent_subjects]"] == 0 {
+		t.Errorf("the findings of the runs: %v", outcomes)
 	}
 }
