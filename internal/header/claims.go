@@ -90,6 +90,11 @@ func WithoutOrigin(block []byte) []byte { return withoutFields(block, ownFields)
 // WithoutTime is WithoutOrigin for the time alone.
 func WithoutTime(block []byte) []byte { return withoutFields(block, []string{Time}) }
 
+// WithoutSender is WithoutOrigin for the sender alone.
+func WithoutSender(block []byte) []byte {
+	return withoutFields(block, []string{SenderUser, SenderClient, SenderBridge})
+}
+
 func withoutFields(block []byte, names []string) []byte {
 	if !mentionsOwn(block) {
 		return block

@@ -23,11 +23,11 @@ const (
 	CollectedPrefix = Site + "-"
 )
 
-// ClaimedTime returns the value of the first field Time, also if hubs have renamed it. It returns false if there is no
-// such field, or if its value is not a positive number.
+// ClaimedTime returns the value of the first field Time. It returns false if there is no such field, or if its value is not
+// a positive number. A renamed field does not count, because only a hub of release 1.1 renames it, and that hub checks nothing.
 func ClaimedTime(block []byte) (unixMillis int64, found bool) {
 	for s := Scan(block); s.Next(); {
-		if string(uncollected(s.Name())) == Time {
+		if string(s.Name()) == Time {
 			unixMillis, err := strconv.ParseInt(string(s.Value()), 10, 64)
 			if err != nil || unixMillis <= 0 {
 				return 0, false
@@ -36,6 +36,15 @@ func ClaimedTime(block []byte) (unixMillis int64, found bool) {
 		}
 	}
 	return 0, false
+}
+
+// HasOrigin reports whether a block has a time or a sender.
+func HasOrigin(block []byte) bool {
+	if !mentionsOwn(block) {
+		return false
+	}
+	_, hasTime := ClaimedTime(block)
+	return hasTime || SenderOf(block) != Sender{}
 }
 
 // uncollected returns the name that a field had before hubs renamed it.

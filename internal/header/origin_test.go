@@ -9,9 +9,9 @@ func blockOf(lines ...string) []byte {
 	return []byte(version + crlf + strings.Join(lines, crlf) + crlf + crlf)
 }
 
-func TestClaimedTimeIsReadInEverySpelling(t *testing.T) {
+func TestOnlyAPositiveTimeUnderItsOwnNameCounts(t *testing.T) {
 	for line, want := range map[string]int64{
-		"Holdfast-Time: 17": 17, "Holdfast-Site-Holdfast-Time: 17": 17, "Holdfast-Site-Holdfast-Site-Holdfast-Time: 17": 17,
+		"Holdfast-Time: 17": 17, "Holdfast-Site-Holdfast-Time: 17": 0,
 		"Holdfast-Time: -1": 0, "Holdfast-Time: noon": 0, "Holdfast-Time: 99999999999999999999": 0, "Time: 17": 0,
 	} {
 		if got, found := ClaimedTime(blockOf("A: 1", line)); got != want || found != (want != 0) {

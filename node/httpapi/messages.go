@@ -61,19 +61,22 @@ func fetch(r *request, stream string, which server.JSApiMsgGetRequest) (*message
 		Seq: stored.Sequence, Time: stored.Time, Subject: stored.Subject, Headers: parseHeaders(stored.Header),
 		Size: len(stored.Data), Data: orEmpty(stored.Data), headerBytes: len(stored.Header),
 	}
-	if sender := header.SenderOf(stored.Header); sender.String() != "" {
-		isRecorded, err := inspect(r, func(a *machine.Account) bool {
-			s := a.Stream(stream)
-			return s != nil && !s.MayHaveForgedSender(stored.Sequence)
-		})
-		if err != nil {
-			return nil, err
-		}
-		if isRecorded {
-			m.Sender, m.Client = sender.String(), sender.Client
-		}
+	if !header.HasOrigin(stored.Header) {
+		return m, nil
 	}
-	row := readings.Row{Arrival: stored.Time, Header: stored.Header}
+	claims, err := inspect(r, func(a *machine.Account) []byte {
+		if s := a.Stream(stream); s != nil {
+			return vouchedClaims(s)(stored.Sequence, stored.Header)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if sender := header.SenderOf(claims); sender.String() != "" {
+		m.Sender, m.Client = sender.String(), sender.Client
+	}
+	row := readings.Row{Arrival: stored.Time, Header: claims}
 	if at := row.Time(); at.Before(stored.Time) {
 		m.OriginTime = at
 	}

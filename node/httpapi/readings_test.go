@@ -82,7 +82,7 @@ func TestRangesSelectByTheTimeOfARow(t *testing.T) {
 		at := arrival
 		if random.IntN(3) == 0 {
 			claimed := arrival.Add(time.Duration(1000-random.IntN(9000)) * time.Second)
-			m.Header = fmt.Appendf(nil, "NATS/1.0\r\n%sHoldfast-Time: %d\r\n\r\n", strings.Repeat("Holdfast-Site-", i%2), claimed.UnixMilli())
+			m.Header = fmt.Appendf(nil, "NATS/1.0\r\nHoldfast-Time: %d\r\n\r\n", claimed.UnixMilli())
 			at = slices.MinFunc([]time.Time{claimed, arrival}, time.Time.Compare)
 		}
 		if subject != "r.gone" {

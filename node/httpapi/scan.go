@@ -177,6 +177,7 @@ func (s *scan) wants(m *machine.Message) bool {
 // readOnLoop stops before a message that is corrupt.
 func (s *scan) readOnLoop(stream *machine.Stream, from, last uint64) slice {
 	part, end := slice{next: from}, min(last+1, from+sliceSequences)
+	vouched := vouchedClaims(stream)
 	for size := 0; part.next < end && part.read < sliceMessages && size < sliceBytes; {
 		stored, found, next := stream.Seek(part.next, s.covers, int(end-part.next))
 		if found && stored.Seq <= last {
@@ -184,10 +185,9 @@ func (s *scan) readOnLoop(stream *machine.Stream, from, last uint64) slice {
 			if !readable {
 				break
 			}
-			row := readings.Row{Seq: stored.Seq, Arrival: time.Unix(0, stored.Stamp).UTC(), Header: m.Header}
+			row := readings.Row{Seq: stored.Seq, Arrival: time.Unix(0, stored.Stamp).UTC(), Header: vouched(stored.Seq, m.Header)}
 			if s.includes(row.Time()) && s.wants(&m) { // the clones free the bytes that the store has read ahead
-				row.Subject, row.Header, row.Payload = string(m.Subject), bytes.Clone(m.Header), bytes.Clone(m.Payload)
-				row.MayBeForged = stream.MayHaveForgedSender(stored.Seq)
+				row.Subject, row.Header, row.Payload = string(m.Subject), bytes.Clone(row.Header), bytes.Clone(m.Payload)
 				part.rows = append(part.rows, row)
 			}
 			part.read, size = part.read+1, size+int(stored.Size)

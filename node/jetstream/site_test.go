@@ -58,12 +58,13 @@ func TestACollectedMessageHasTheTimeOfItsFirstCluster(t *testing.T) {
 	f.createStream(server.StreamConfig{Name: "ALL", Sources: []*server.StreamSource{north.source()}})
 	f.wait(time.Hour) // an outage
 	north.connect("one")
+	north.guardAllBut(1, 0)
 	const kept = "NATS/1.0|Holdfast-Site: north|Holdfast-Time: 1234|"
 	for i, test := range []struct{ name, sent, stored string }{
 		{"no header", "", collectedStart},
 		{"a device's reading", "NATS/1.0|Nmqtt-Pub:1||", collectedStart},
 		{"the site is a hub", "NATS/1.0|Holdfast-Site: shop|Holdfast-Time: 1234||", kept + "*Holdfast-Site: shop|"},
-		{"the site is a hub of 1.1 above another hub", "NATS/1.0|Holdfast-Site-Holdfast-Time: 1234||", kept + "**Holdfast-Time: 1234|"},
+		{"a hub of 1.1 has renamed the time", "NATS/1.0|Holdfast-Site-Holdfast-Time: 1234||", collectedStart + "**Holdfast-Time: 1234|"},
 		{"a time that is no number", "NATS/1.0|Holdfast-Time: noon|Holdfast-Time: 5||", collectedStart},
 		{"another spelling", "NATS/1.0|holdfast-time: 5||", collectedStart + "*holdfast-time: 5|"},
 	} {

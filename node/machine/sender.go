@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"math"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/feature"
@@ -24,23 +26,25 @@ func (s *Stream) RecordsSender() bool {
 	return s != nil && AsksForSenders(s.config) && s.machine.GuardsSenders()
 }
 
-// MayHaveForgedSender reports whether the stream has taken the message with that sequence from a publisher below the
-// level that guards senders. A copy has its origin's claim instead. A stream with both subjects and sources cannot tell
-// the two apart, so all its messages of that time count.
-func (s *Stream) MayHaveForgedSender(seq uint64) bool {
-	switch {
-	case seq <= s.migration.Copied:
-		return false
-	case s.machine.GuardsSenders():
-		return seq <= s.identities.Unguarded
+// Unguarded returns the sequences that the stream has stored below the level that guards senders. Nobody vouches for a sender or
+// a time in those messages, even if they are copies. Migrated messages keep their origin's claim. The range may be empty.
+func (s *Stream) Unguarded() (first, last uint64) {
+	if !s.machine.GuardsSenders() {
+		return s.migration.Copied + 1, math.MaxUint64
 	}
-	return len(s.config.Subjects) > 0
+	return s.migration.Copied + 1, s.identities.Unguarded
+}
+
+// MayHaveForgedClaims reports whether a sequence is Unguarded.
+func (s *Stream) MayHaveForgedClaims(seq uint64) bool {
+	first, last := s.Unguarded()
+	return first <= seq && seq <= last
 }
 
 // noteUnguarded runs at the raise to the level that guards senders.
 func (m *Machine) noteUnguarded() {
 	for _, s := range m.Streams() {
-		if last := s.messages.LastSeq(); last > 0 && len(s.config.Subjects) > 0 {
+		if last := s.messages.LastSeq(); last > 0 {
 			s.identities.Unguarded = last
 			s.touch()
 		}

@@ -16,7 +16,7 @@ var nodeLayers = map[string]layer{
 	}},
 
 	"node/httpapi": {imports: []string{
-		"internal/mqtt/bridge",
+		"internal/mqtt/bridge", "internal/sites/sitelink",
 		"internal/host/timetext", "node/httpapi/internal/readings", "node/status/silence",
 		"internal/mqtt/natsmap", "internal/mqtt/topictree", "node/mqtt/broker/watch",
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", "node/status/nodestatus", "internal/header",

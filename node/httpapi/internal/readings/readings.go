@@ -16,20 +16,11 @@ import (
 
 // Row is a stored message.
 type Row struct {
-	Seq             uint64
-	Arrival         time.Time // in this stream
-	Subject         string
-	Header, Payload []byte
-	// MayBeForged says that the sender in Header is only the claim of its publisher.
-	MayBeForged bool
-}
-
-// Sender returns the zero value unless a stream has recorded one.
-func (r *Row) Sender() header.Sender {
-	if r.MayBeForged {
-		return header.Sender{}
-	}
-	return header.SenderOf(r.Header)
+	Seq     uint64
+	Arrival time.Time // in this stream
+	Subject string
+	Header  []byte // with no sender and no time for which nobody vouches
+	Payload []byte
 }
 
 // Time is the earlier of the arrival and the time at which the first site stored the message. So a hub has the same

@@ -165,12 +165,3 @@ func TestAnOutageOfNearlyTheWholeRangeIsAGap(t *testing.T) {
 		t.Errorf("the gaps are %v", gaps)
 	}
 }
-
-func TestAPublishersClaimIsNoSender(t *testing.T) {
-	var file strings.Builder
-	sheet := NewSheet(&file, nil, false)
-	claim := []byte("NATS/1.0\r\nHoldfast-Sender: boss\r\nHoldfast-Sender-Client: boss\r\n\r\n")
-	if sheet.Add(&Row{Header: claim, MayBeForged: true}) != nil || sheet.Finish() != nil || strings.Contains(file.String(), "boss") {
-		t.Errorf("got %q", file.String())
-	}
-}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"holdfast/internal/header"
 )
 
 const (
@@ -44,7 +46,7 @@ func NewSheet(out io.Writer, fields Fields, decimalComma bool) *Sheet {
 
 // Add writes a row.
 func (s *Sheet) Add(row *Row) error {
-	sender := row.Sender()
+	sender := header.SenderOf(row.Header)
 	cells := []string{
 		row.Time().UTC().Format(timeLayout), textCell(row.Subject), textCell(sender.String()), textCell(sender.Client),
 		strconv.FormatUint(row.Seq, 10), row.Arrival.UTC().Format(timeLayout),

@@ -257,5 +257,8 @@ func (a *Service) grant(r *call, result *machine.Result) {
 	if rc.impliesStart {
 		header = wire.AppendNumberLine(header, wire.Skipped, countSkipped(c))
 	}
+	if a.Machine.GuardsSenders() {
+		header = wire.AppendUnguarded(header, c.Stream())
+	}
 	r.responseHeader = append(header, wire.CRLF...)
 }

@@ -38,6 +38,7 @@ type push struct {
 	announced announcement
 	dismissed bool // the source was told to ask for another consumer
 	gaps      gapWatch
+	vouched   bool // see vouchBefore
 
 	// See position.go.
 	requested     bool // a request has created or reset the consumer in this tenure
@@ -201,6 +202,7 @@ func (c *consumer) sendToPush(delivery *machine.Delivery, m machine.Message, now
 		return
 	}
 	c.announceGapBefore(delivery)
+	c.vouchBefore(m.Header)
 	size := len(m.Subject) + len(c.set.address) + len(m.Header) + len(m.Payload)
 	c.set.send(c.push.subject, &m)
 	c.pace.sent(delivery, size, now)

@@ -3,6 +3,7 @@ package consume
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	natsheader "holdfast/internal/header"
 	"holdfast/node/jetstream/internal/wire"
 )
 
@@ -40,6 +41,17 @@ func (cs *Set) sendSequences(to []byte, consumerSeq, streamSeq, withheldSeq uint
 	}
 	cs.scratch = append(b, wire.CRLF...)
 	cs.Bus.Publish(to, nil, cs.scratch, nil)
+}
+
+// vouchBefore sends wire.Unguarded to a copy, ahead of the first message of this tenure that may have a sender or a time.
+// The response to the copy's request has that too, but the level may have risen since then.
+func (c *consumer) vouchBefore(header []byte) {
+	if c.push.vouched || !c.feedsCopy() || !c.set.Machine.GuardsSenders() || !natsheader.HasOrigin(header) {
+		return
+	}
+	c.push.vouched = true
+	status := wire.AppendUnguarded([]byte(wire.StatusHeartbeat), c.machine.Stream())
+	c.set.Bus.Publish(c.push.subject, nil, append(status, wire.CRLF...), nil)
 }
 
 // resetHeartbeats is more heartbeats than a source or a mirror needs to reset its consumer.

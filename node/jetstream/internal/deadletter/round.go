@@ -98,6 +98,7 @@ func (r *round) propose(seq uint64) error {
 	if !ok {
 		return fmt.Errorf("message %d is corrupt and waits for its repair; see holdfast status", seq)
 	}
+	original.Header = r.publisher.VouchedHeader(r.consumer.Stream(), seq, original.Header)
 	r.header = appendHeader(r.header[:0], r.consumer, &letter, &original)
 	if refusal := r.into.CheckLetter(&machine.Message{Subject: r.subject, Header: r.header, Payload: original.Payload}); refusal != nil {
 		if isAboutSize(refusal) {

@@ -89,6 +89,7 @@ func (p *Publisher) Republished(n *machine.Notice, stored machine.Message) (fron
 	if p.lastRepublish.transform == nil {
 		return frontend.Message{}, false
 	}
+	stored.Header = p.VouchedHeader(p.Account.Stream(n.Stream), n.Seq, stored.Header)
 	m, ok := p.republished(p.lastRepublish.transform, n, stored)
 	m.Payload = bytes.Clone(m.Payload)
 	return m, ok

@@ -141,6 +141,7 @@ func (p *Publisher) scheduledMessage(
 	if !ok || !p.mayFire(s, st, one.Seq, m.Header) {
 		return nil, nil, nil, false
 	}
+	m.Header = p.VouchedHeader(s, one.Seq, m.Header)
 	value := func(name string) string { return string(natsheader.Value(m.Header, name)) }
 	next := server.JSScheduleNextPurge
 	if at, ok := table.next(one.Due, timestamp); ok && table.repeats() {

@@ -33,6 +33,15 @@ func (p *Publisher) WithoutOrigin(header []byte) []byte {
 	return natsheader.WithoutOrigin(header)
 }
 
+// VouchedHeader returns the header with which a stored message goes into another stream, or into its own again. That stream would
+// vouch for a sender and a time, so a message from below the level loses them. The stream is nil if it was deleted.
+func (p *Publisher) VouchedHeader(s *machine.Stream, seq uint64, header []byte) []byte {
+	if s == nil || s.MayHaveForgedClaims(seq) {
+		return p.WithoutOrigin(header)
+	}
+	return header
+}
+
 // senderSubjects returns the subscriptions that make the members name the senders of a stream's messages.
 func senderSubjects(config *server.StreamConfig) []string {
 	subjects := []string{reserved.SendersPrefix + reserved.ResendPrefix + config.Name + ".>"}

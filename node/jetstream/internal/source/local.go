@@ -49,7 +49,7 @@ func (f *fetcher) advanceLocal(now int64) {
 			return
 		}
 		from := machine.Origin{Seq: stored.Seq, Stamp: stored.Stamp, Pending: origin.State().LastSeq - stored.Seq}
-		if !f.proposeFrom(&from, string(m.Subject), m.Header, m.Payload) {
+		if !f.proposeFrom(&from, string(m.Subject), f.set.publisher.VouchedHeader(origin, stored.Seq, m.Header), m.Payload) {
 			return
 		}
 	}

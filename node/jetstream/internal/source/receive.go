@@ -77,6 +77,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	}
 	f.reportGap(m.Header, info, wanted)
 	f.noteContact(info.Delivered.Stream + 1)
+	r.guard.take(m.Header)
 	f.err, f.heard, r.fails = nil, now, 0
 	f.former = nil
 	r.state, r.consumer, r.silent = remoteFollowing, info.Name, true
@@ -158,6 +159,7 @@ func (f *fetcher) handleControl(m *frontend.Message) {
 		return
 	}
 	f.takeAnnouncedGap(m.Header)
+	r.guard.take(m.Header)
 	withheldSeq, _ := wire.ParseNumber(natsheader.Value(m.Header, wire.Withheld))
 	f.progress.noteWithheld(withheldSeq, f.heard)
 	stalled := string(natsheader.Value(m.Header, server.JSConsumerStalled))
@@ -260,7 +262,7 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 	f.clearStall()
 	from := machine.Origin{Seq: a.StreamSeq, Stamp: a.Timestamp, Pending: pending}
 	if !f.passesOver(&from) {
-		f.proposeFrom(&from, string(subject), m.Header, m.Payload)
+		f.proposeFrom(&from, string(subject), f.vouchedHeader(a.StreamSeq, m.Header), m.Payload)
 	}
 	f.clock.hasBacklog = pending > 0
 }

@@ -71,6 +71,7 @@ type remote struct {
 	stalled              string // subject of the flow control response that heartbeats ask for
 	stalls               int
 	line                 lineWatch
+	guard                originGuard
 }
 
 type remoteState uint8

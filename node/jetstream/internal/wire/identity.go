@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	natsheader "holdfast/internal/header"
+	"holdfast/node/machine"
 )
 
 // The headers with which two Holdfast clusters continue a copy after either of them has lost state.
@@ -41,6 +42,16 @@ const (
 	// Skipped is in the response to such a request. It counts the origin's messages for the receiver before the consumer's start.
 	Skipped = "Holdfast-Skipped"
 )
+
+// Unguarded is a pair in a response or a heartbeat: the result of machine.Stream.Unguarded. With it, the origin vouches for
+// the sender and the time in all other messages. An origin below level 12 does not send it, and so vouches for nothing.
+const Unguarded = "Holdfast-Unguarded"
+
+// AppendUnguarded appends that line.
+func AppendUnguarded(header []byte, s *machine.Stream) []byte {
+	first, last := s.Unguarded()
+	return AppendPairLine(header, Unguarded, first, last)
+}
 
 // MaxIdentity bounds the length of an identity, in bytes. The usual length is 8 or 17.
 const MaxIdentity = 64

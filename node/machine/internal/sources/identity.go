@@ -14,7 +14,7 @@ type Identities struct {
 	renewals []renewal // oldest first
 	Mirrored Mirrored
 	Course   Course
-	// Unguarded is the stream's last sequence at the raise to level 12. A publisher could forge the sender up to there.
+	// Unguarded is the stream's last sequence at the raise to level 12. A publisher could forge a sender or a time up to there.
 	Unguarded uint64
 }
 
