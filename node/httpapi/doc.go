@@ -4,7 +4,8 @@
 // messages, so looking changes no consumer and writes nothing to the log. Every list has pages.
 //
 // A range of time, a spreadsheet and a plot need too many messages for that. They are read from this node's store, and
-// the NATS server checks the caller's permission for each slice (scan.go).
+// the NATS server checks the caller's permission for each slice (scan.go). A page of messages takes all but its first
+// from that store too, if the store is current (replica.go).
 //
 // A few facts have no request in JetStream: findings, blocked keys, and the names that a user may read but not list.
 // They come from this node's own state (local.go). Each is shown only after the NATS server has let the caller read

@@ -56,7 +56,10 @@ func fetch(r *request, stream string, which server.JSApiMsgGetRequest) (*message
 	if err != nil || response.Message == nil {
 		return nil, err
 	}
-	stored := response.Message
+	return messageOf(r, stream, response.Message)
+}
+
+func messageOf(r *request, stream string, stored *server.StoredMsg) (*message, error) {
 	m := &message{
 		Seq: stored.Sequence, Time: stored.Time, Subject: stored.Subject, Headers: parseHeaders(stored.Header),
 		Size: len(stored.Data), Data: orEmpty(stored.Data), headerBytes: len(stored.Header),

@@ -85,8 +85,7 @@ func eachOfBlock(r *request, stream, filter string, start int, visit func(machin
 		if s == nil || !s.Created().Equal(info.Created) {
 			return outcome{}
 		}
-		// While the last sequence stays the same, a stream only loses messages.
-		if own := s.State(); own.LastSeq < info.State.LastSeq || own.LastSeq == info.State.LastSeq && own.Msgs > info.State.Msgs {
+		if isBehind(s, &info.State) {
 			return outcome{behind: true}
 		}
 		return outcome{local: true, total: s.EachSubject(filter, start, blockSubjects, visit)}

@@ -15,12 +15,30 @@ type walk struct {
 	preview        int // bytes of each payload that are kept
 	// visit returns false to end the walk.
 	visit func(*message) bool
+
+	started bool     // the leader has supplied a message
+	replica *replica // supplies the others, unless it is nil
 }
 
 func (w *walk) get(which server.JSApiMsgGetRequest) (*message, error) {
-	m, err := fetch(w.request, w.stream, which)
+	m, err := w.getWhole(which)
 	if m != nil {
 		m.shorten(w.preview)
+	}
+	return m, err
+}
+
+func (w *walk) getWhole(which server.JSApiMsgGetRequest) (*message, error) {
+	if w.replica != nil {
+		if stored, ok := w.replica.get(which); stored != nil {
+			return messageOf(w.request, w.stream, stored)
+		} else if ok {
+			return nil, nil
+		}
+	}
+	m, err := fetch(w.request, w.stream, which)
+	if m != nil && !w.started {
+		w.started, w.replica = true, openReplica(w.request, w.stream, m)
 	}
 	return m, err
 }
@@ -86,8 +104,8 @@ func (w *walk) span(begin, end uint64) (more bool, err error) {
 	return w.visit(lowest), nil
 }
 
-// scan visits the rows of a selection that JetStream cannot search for. This node finds them. The leader still supplies
-// each message, so that a page never has one that was just deleted.
+// scan visits the rows of a selection that JetStream cannot search for. This node finds them, although it may lag behind
+// a removal. So each still goes through get, and a page never has a message that was just deleted.
 func (w *walk) scan(which selection, first, last uint64, backward bool) error {
 	s, err := openScan(w.request, which)
 	if err != nil {
