@@ -54,6 +54,9 @@ func (m *Machine) Pass(entry *protocol.Entry) {
 // Identity names the stream's history. Under one identity, a sequence never stands for two committed messages.
 func (s *Stream) Identity() string { return s.identities.Current(StreamIdentity(s.Created())) }
 
+// Inherited returns the stream's last sequence at the start of its identity, or 0 if that is its first.
+func (s *Stream) Inherited() uint64 { return s.identities.Inherited() }
+
 // FormerIdentity returns the stream's last sequence at the end of an identity that it had before.
 // It reports false for any other identity.
 func (s *Stream) FormerIdentity(identity string) (shared uint64, ok bool) {
@@ -142,6 +145,9 @@ func (c *Consumer) resume(seq uint64, result *Result) *server.ApiError {
 		return c.reset(0, result)
 	}
 	c.restart(seq, result)
+	if c.KeepsConfirmed() { // the receiver's position replaces the lost acks
+		c.confirm(seq - 1)
+	}
 	if s.config.Retention != server.WorkQueuePolicy {
 		return nil
 	}

@@ -38,8 +38,13 @@ func (m *Machine) TracksReceivers() bool { return m.Level() >= feature.CopyPosit
 
 // Confirmed returns the sequence of the last message that the receiver has acknowledged by flow control, or 0.
 // Unlike the ack floor, it does not move with a purge or a reset. A receiver that asks for it has lost state.
-// From feature.RestoredMirrors on, it does not fall while such a receiver catches up, unless a source has made the consumer.
 func (c *Consumer) Confirmed() uint64 { return c.receiver.confirmed }
+
+// KeepsConfirmed reports whether Confirmed stays while a receiver catches up that has lost state. It does not if a source has made
+// the consumer, because the edit of a source may go back on purpose.
+func (c *Consumer) KeepsConfirmed() bool {
+	return c.stream.machine.ShiftsMirrors() && !c.config.Sourcing
+}
 
 // Branch returns the value of the last Batch.NoteBranch, or the zero value.
 func (c *Consumer) Branch() Branch { return c.receiver.branch }
@@ -49,7 +54,7 @@ func (c *Consumer) confirm(seq uint64) {
 	if c.config.AckPolicy != server.AckFlowControl || !m.TracksReceivers() {
 		return
 	}
-	if m.ShiftsMirrors() && !c.config.Sourcing { // the edit of a source may go back on purpose
+	if c.KeepsConfirmed() {
 		seq = max(seq, c.receiver.confirmed)
 	}
 	c.receiver.confirmed = seq

@@ -19,7 +19,7 @@ func (w *world) shiftedMirror() *Stream {
 	}
 	w.apply()
 	w.batch.ShiftMirror(s.Incarnation(), &Shift{
-		Previous: 2, To: History{Identity: "two", Position: 1, LastSeq: 1}, Parts: true, Doubt: Doubt{Seq: 2, Date: epoch},
+		Previous: 2, To: History{Identity: "two", Position: 1, LastSeq: 1}, Parts: true, Doubt: Doubt{Seq: 2, Date: epoch}, Floor: 1,
 		Left: []History{{Identity: "one", Position: 2, LastSeq: 2, LastDate: epoch, Shared: 1}},
 	})
 	return s

@@ -199,6 +199,44 @@ func TestARestoredShopGivesItsDevicesOnlyLaterCommandsIfItsHubCannotTell(t *test
 	})
 }
 
+func TestAShopWithABackupFromBeforeItsHubsRestoreGetsWhatHasNotReachedIt(t *testing.T) {
+	eachShop(t, func(s *shop) {
+		s.site.backUp()
+		s.hub.restoreBackup(second)
+		s.command("b")
+		s.want("a b", "a b")
+		s.setDown(true)
+		s.command("c")
+		s.site.restoreBackup(5 * second)
+		s.pass(2 * second)
+		s.setDown(false)
+		s.command("d")
+		s.want("a b c d", "a b c d")
+		s.wantCounts(0, 1)
+	})
+}
+
+// The hub learns from the shop's position that "b" has arrived, and no later command is acknowledged.
+func TestARestoredHubCanTellOnceItsShopHasFollowedIt(t *testing.T) {
+	eachShop(t, func(s *shop) {
+		s.site.backUp()
+		s.setDown(true)
+		s.command("b")
+		s.hub.backUp()
+		s.setDown(false)
+		s.want("a b", "a b")
+		s.hub.restoreBackup(second)
+		s.pass(60 * second)
+		s.setDown(true)
+		s.command("c")
+		s.site.restoreBackup(5 * second)
+		s.pass(2 * second)
+		s.setDown(false)
+		s.want("a b c", "a b c")
+		s.wantCounts(0, 1)
+	})
+}
+
 func TestARestoredShopHoldsTheOldCommandsOfEachLaterHistory(t *testing.T) {
 	eachShop(t, func(s *shop) {
 		s.site.backUp()
@@ -305,7 +343,7 @@ func TestAShopGetsEachCommandOnceWhateverHistoriesItsHubHas(t *testing.T) {
 }
 
 // The rule: the valve gets no command twice. It misses only those from before a restore of the shop, and only if the hub
-// has changed its history since the shop's backup.
+// cannot tell: the shop has not followed it since its restore, and its backup has commands that were still in flight.
 func TestARestoredShopRepeatsNoCommand(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -315,32 +353,31 @@ func TestARestoredShopRepeatsNoCommand(t *testing.T) {
 			s := newShop(t, seed, 1+2*int(seed/3%2), nil)
 			s.command("first")
 			s.want("first", "first")
-			random, hub, hubCanTell := s.site.random, &hubOperator{shop: s}, true
+			random, hub := s.site.random, &hubOperator{shop: s}
 			hub.act(0)
 			s.site.backUp()
-			var beforeRestore, excused []string
+			var excused []string
 			for range 10 {
 				s.setDown(true) // the acks have arrived, so the hub knows of each command that the valve has
 				s.storeSome()
-				changesHub := random.IntN(3) == 0
-				if changesHub {
-					hub.act(2 + random.IntN(6))
-					hubCanTell = false
+				hubCanTell := true
+				switch random.IntN(5) {
+				case 0:
+					hub.act(0)
+				case 1, 2:
+					hubCanTell = !hub.act(2 + random.IntN(6))
+					s.storeSome()
 				}
-				restores := random.IntN(3)
-				for i := range restores {
+				for i := range random.IntN(3) {
 					if i > 0 {
 						s.interruptCatchUp()
 					}
 					t.Log("restore the shop")
-					for len(beforeRestore) < s.published {
-						beforeRestore = append(beforeRestore, fmt.Sprint(len(beforeRestore)+1))
+					if !hubCanTell {
+						excused = append(excused, s.hub.texts(commands)...)
 					}
 					s.site.restoreBackup(2 * second)
 					s.pass(2 * second)
-				}
-				if changesHub || (restores > 0 && !hubCanTell) {
-					excused = beforeRestore
 				}
 				s.storeSome()
 				s.setDown(false)
@@ -356,7 +393,6 @@ func TestARestoredShopRepeatsNoCommand(t *testing.T) {
 					hub.act(0)
 				case 1:
 					s.site.backUp()
-					hubCanTell = true
 				}
 			}
 		})
@@ -407,34 +443,45 @@ func (s *shop) storeSome() {
 // hubOperator keeps all backups of the hub, and the stores that drills have put aside.
 type hubOperator struct {
 	*shop
-	backups [][][]byte
+	backups []hubBackup
 	drills  []func()
 }
 
-func (o *hubOperator) act(choice int) {
+type hubBackup struct {
+	content [][]byte
+	isAhead bool // it may have commands that had not reached the shop yet
+}
+
+// act reports whether it has restored a backup that is ahead.
+func (o *hubOperator) act(choice int) (isAhead bool) {
+	var backup hubBackup
 	if len(o.backups) > 0 {
-		o.hub.backup = o.backups[o.site.random.IntN(len(o.backups))]
+		backup = o.backups[o.site.random.IntN(len(o.backups))]
+		o.hub.backup = backup.content
 	}
 	switch {
 	case choice == 0 || len(o.backups) == 0:
 		o.t.Log("back up")
 		o.hub.backUp()
-		o.backups = append(o.backups, o.hub.backup)
+		o.backups = append(o.backups, hubBackup{o.hub.backup, o.down})
 	case choice == 1:
 		o.t.Log("reboot the shop")
 		o.site.reboot(second)
 	case choice < 4:
 		o.t.Log("restore")
 		o.hub.restoreBackup(second)
+		return backup.isAhead
 	case choice < 6 || len(o.drills) == 0:
 		o.t.Log("begin a drill")
 		o.drills = append(o.drills, o.hub.beginDrill())
+		return backup.isAhead
 	default:
 		o.t.Log("undo a drill")
 		at := o.site.random.IntN(len(o.drills))
 		o.drills[at]()
 		o.drills = slices.Delete(o.drills, at, at+1)
 	}
+	return false
 }
 
 // missedOrRepeated compares the valve with the hub. The valve may lack the excused commands.

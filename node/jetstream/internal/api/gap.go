@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -107,6 +108,26 @@ func reached(c *machine.Consumer) uint64 {
 		return 0
 	}
 	return c.Confirmed()
+}
+
+// hasNothingBeyond reports whether the consumer's confirmed sequence covers all that the receiver has ever got of the stream's
+// messages. A founding may have lost the acks of the messages before it. A branch has lost acks too, and nobody knows up to where.
+func (rc *receiver) hasNothingBeyond(c *machine.Consumer, confirmed uint64) bool {
+	s := c.Stream()
+	if rc.branch() != "" || !c.KeepsConfirmed() {
+		return false
+	}
+	if confirmed >= s.Inherited() {
+		return true
+	}
+	filters := consumerfilter.Of(c.Config())
+	if len(filters) == 0 {
+		filters = []string{""}
+	}
+	return !slices.ContainsFunc(filters, func(filter string) bool {
+		next, exists := s.Next(confirmed+1, filter)
+		return exists && next.Seq <= s.Inherited()
+	})
 }
 
 func (a *Service) reportGap(rc *receiver, s *machine.Stream, first, last, reached uint64) {

@@ -253,6 +253,9 @@ func (a *Service) grant(r *call, result *machine.Result) {
 	}
 	if seq := reached(c); seq > 0 {
 		header = wire.AppendNumberLine(header, wire.Reached, seq)
+		if rc.hasNothingBeyond(c, seq) {
+			header = wire.AppendNumberLine(header, wire.ReachedAtMost, seq)
+		}
 	}
 	if rc.impliesStart {
 		header = wire.AppendNumberLine(header, wire.Skipped, countSkipped(c))

@@ -14,7 +14,8 @@ import (
 // below feature.RestoredMirrors gives them none of its backlog.
 //
 // The machine begins a hold in both cases. The leader notes the time, and asks the hub how far the site has ever come. That floor
-// is a sequence of one history. Each shift replaces it with the time, however much later the mirror meets the other history.
+// is a sequence of one history. Each shift replaces it with the floor of the new history, however much later that comes. The
+// time stands in if the hub has commands from before its own restore, and does not know whether they have reached the site.
 // If the site's clock misses a later downtime, that time can also hold back commands from after the first start.
 //
 // A hub of release 1.1 names only its consumer's ack floor, which a request for messages lowers. So the leader commits the floor first.
@@ -57,7 +58,7 @@ func (f *fetcher) reachedIn(header []byte) uint64 {
 func (f *fetcher) takeFloor(header []byte, ackFloor uint64) {
 	floor, identity := max(ackFloor, f.reachedIn(header)), wire.IdentityIn(header)
 	isOtherHistory := identity != "" && f.identity != "" && identity != f.identity
-	if floor == 0 || isOtherHistory {
+	if floor == 0 || isOtherHistory { // the shift to another history brings its own floor
 		f.proposeHold(machine.HoldByTime, 0)
 	} else {
 		f.proposeHold(machine.HoldByFloor, floor)

@@ -124,7 +124,11 @@ func (f *fetcher) takeAnswer(header []byte, now int64) {
 		f.retryRemote()
 		return
 	}
-	f.proposeShift(f.shiftAfter(s))
+	shift := f.shiftAfter(s)
+	if identity == s.identity { // the origin may have changed again during the search
+		shift.Floor, _ = wire.ParseNumber(natsheader.Value(header, wire.ReachedAtMost))
+	}
+	f.proposeShift(shift)
 }
 
 // questionHeader returns the header of a reset that asks about a history. It names no next sequence, so that the origin reports no gap.

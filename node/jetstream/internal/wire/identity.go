@@ -33,6 +33,8 @@ const (
 	// Reached is in the response to an invited site. It is the highest sequence that the site has ever acknowledged.
 	// Release 1.1 does not send it.
 	Reached = "Holdfast-Reached"
+	// ReachedAtMost repeats that sequence if no later message can have reached the site under a former identity either.
+	ReachedAtMost = "Holdfast-Reached-At-Most"
 )
 
 // The headers about the start of a new source.

@@ -41,6 +41,8 @@ type Shift struct {
 	Parts bool
 	Left  []History // newest first
 	Doubt Doubt
+	// Floor is the last message of the new history that has ever reached the site, or 0 if the origin cannot tell.
+	Floor uint64
 }
 
 func (h *History) append(dst []byte) []byte {
@@ -83,12 +85,14 @@ func ReadDoubt(r *protocol.Reader) Doubt { return Doubt{Seq: r.Uvarint(), Date: 
 func (b *Batch) ShiftMirror(mirror Incarnation, s *Shift) int {
 	body := s.To.append(fields(mirror.append(nil)).number(s.Previous))
 	body = AppendHistories(AppendFlag(body, s.Parts), s.Left)
-	return b.add(OpShiftMirror, s.Doubt.Append(body))
+	return b.add(OpShiftMirror, fields(s.Doubt.Append(body)).number(s.Floor))
 }
 
 // ReadShift decodes the part of an OpShiftMirror that follows the incarnation.
 func ReadShift(r *protocol.Reader) Shift {
-	return Shift{Previous: r.Uvarint(), To: readHistory(r), Parts: r.Byte() == 1, Left: ReadHistories(r), Doubt: ReadDoubt(r)}
+	return Shift{
+		Previous: r.Uvarint(), To: readHistory(r), Parts: r.Byte() == 1, Left: ReadHistories(r), Doubt: ReadDoubt(r), Floor: r.Uvarint(),
+	}
 }
 
 // PassOver moves a mirror past a message of its origin without storing it, and counts that. It uses the fields
@@ -108,9 +112,9 @@ const (
 	HoldIfStopped
 	// HoldUnread follows a restore of this cluster, until the leader has asked the origin how far the mirror had come.
 	HoldUnread
-	// HoldByFloor holds the messages up to a sequence of the origin. It becomes HoldByTime at any shift.
+	// HoldByFloor holds the messages up to a sequence of the origin. Each shift replaces that with Shift.Floor.
 	HoldByFloor
-	// HoldByTime holds the messages that the origin had when the hold began.
+	// HoldByTime holds the messages that the origin had when the hold began. It stands in for an unknown floor.
 	HoldByTime
 )
 

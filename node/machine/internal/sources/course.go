@@ -50,7 +50,10 @@ func (c *Course) Shift(shift *command.Shift, last uint64) {
 	if shift.Parts {
 		c.Kept = last
 	}
-	if c.Hold.Kind == command.HoldByFloor || (c.Hold.Kind == command.HoldIfStopped && shift.Parts) {
+	switch isHolding := c.Hold.Kind == command.HoldByFloor || c.Hold.Kind == command.HoldByTime; {
+	case isHolding && shift.Floor > 0:
+		c.Hold.Kind, c.Hold.Floor = command.HoldByFloor, shift.Floor
+	case isHolding, c.Hold.Kind == command.HoldIfStopped && shift.Parts:
 		c.Hold.Kind, c.Hold.Floor = command.HoldByTime, 0
 	}
 }

@@ -53,6 +53,14 @@ func (ids *Identities) Current(first string) string {
 	return first
 }
 
+// Inherited returns the sequence at which the current identity began, or 0 if it is the first.
+func (ids *Identities) Inherited() uint64 {
+	if n := len(ids.renewals); n > 0 {
+		return ids.renewals[n-1].last
+	}
+	return 0
+}
+
 // Former returns the sequences with which Renew has ended an identity, or false if the stream never had it or still has it.
 func (ids *Identities) Former(first, identity string) (last, confirmed uint64, ok bool) {
 	ended := first
