@@ -129,3 +129,28 @@ func TestTheAdviceForUnknownSubjectsGivesDevicesTheCommands(t *testing.T) {
 	equal(t, "the subjects", commands.Metadata[mqttlog.FeedKey], "commands.>")
 	equal(t, "the limit", commands.MaxAge, 7*24*time.Hour)
 }
+
+func TestCheckNamesTheReceivedSubjectsThatDevicesDoNotGet(t *testing.T) {
+	t.Parallel()
+	hub := newHub(t, 1)
+	dir, _ := joinHub(t, hub.invitation("north"), "--mqtt")
+	writeFile(t, hub.shared(), strings.Replace(contentOf(hub.shared()), `"commands.north.>"]`, `"commands.north.>", "commands.all.>", "commands.eu.*"]`, 1))
+	expect(t, "invite north --dir "+hub.dir, 0)
+	writeFile(t, filepath.Join(dir, "hub.toml"), contentOf(hub.invitation("north")))
+	shared := filepath.Join(dir, site.SharedFile)
+	before, named := contentOf(shared), regexp.MustCompile(noteOnDevices+`.* on (".*");`)
+	for subjects, want := range map[string]string{
+		"commands.north.>": `"commands.all.> commands.eu.*"`,
+		"commands.north.* commands.all.> commands.*.*": `"commands.north.>"`,
+		"commands.*.>": "",
+		"":             "",
+	} {
+		writeFile(t, shared, strings.Replace(before, `= "commands.north.>" }`, fmt.Sprintf("= %q }", subjects), 1))
+		expect(t, "prepare --dir "+dir, 0, "is valid")
+		got := ""
+		if match := named.FindStringSubmatch(outputOf("check -c " + filepath.Join(dir, "n1", site.ConfigFile))()); match != nil {
+			got = match[1]
+		}
+		equal(t, "the subjects that check names for "+subjects, got, want)
+	}
+}

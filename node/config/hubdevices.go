@@ -3,6 +3,7 @@ package config
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -14,17 +15,40 @@ import (
 // SubjectsPlaceholder stands for the value of mqttlog.FeedKey in advice.
 const SubjectsPlaceholder = "SUBJECTS"
 
+// SubjectsComment begins the line of an invitation with its ReceivedSubjects, as JSON. The line is a comment, because a
+// site of release 1.1 refuses a key that it does not know.
+const SubjectsComment = "# The subjects that the site receives: "
+
+// ReceivedSubjects has the subjects of each stream that a site mirrors. It lacks the streams whose subjects are unknown.
+type ReceivedSubjects map[string][]string
+
+// ReceivedSubjects returns those of the invitation. Release 1.1 wrote none.
+func (c *Config) ReceivedSubjects() ReceivedSubjects { return c.source.received }
+
+func subjectsIn(invitation string) ReceivedSubjects {
+	for line := range strings.Lines(invitation) {
+		var subjects ReceivedSubjects
+		list, isFound := strings.CutPrefix(strings.TrimSpace(line), SubjectsComment)
+		if isFound && json.Unmarshal([]byte(list), &subjects) == nil {
+			return subjects
+		}
+	}
+	return nil
+}
+
 // NoteMirrorsWithoutDevices is for further checks, if the node serves MQTT. It notes each stream that the site receives from
-// its hub, and whose messages reach no MQTT client. An empty list of subjects says that this is intended.
+// its hub, and of which some messages reach no MQTT client. An empty list of subjects says that this is intended.
 func (c *Config) NoteMirrorsWithoutDevices() {
 	for _, d := range c.definitions {
 		var stream server.StreamConfig
 		if c.Hub == nil || d.Consumer != "" || sitelink.IsBucket(d.Stream) || json.Unmarshal([]byte(d.Config), &stream) != nil {
 			continue
 		}
-		_, isReceived := sitelink.CopyOfSource(stream.Mirror)
-		_, hasKey := stream.Metadata[mqttlog.FeedKey]
-		if !isReceived || hasKey {
+		if _, isReceived := sitelink.CopyOfSource(stream.Mirror); !isReceived {
+			continue
+		}
+		if list, hasKey := stream.Metadata[mqttlog.FeedKey]; hasKey {
+			c.noteUnlistedSubjects(d.Path, d.Stream, strings.Fields(list))
 			continue
 		}
 		table := "its table"
@@ -33,5 +57,16 @@ func (c *Config) NoteMirrorsWithoutDevices() {
 		}
 		c.source.note(d.Path, `MQTT clients get no messages of the received stream %q; add metadata = { %q = %q } to %s, `+
 			`with subjects such as "commands.>", or with "" if they need none`, d.Stream, mqttlog.FeedKey, SubjectsPlaceholder, table)
+	}
+}
+
+// noteUnlistedSubjects notes the subjects of the invitation that the list of a stream does not cover.
+func (c *Config) noteUnlistedSubjects(path, stream string, listed []string) {
+	unlisted := slices.DeleteFunc(slices.Clone(c.source.received[stream]), func(subject string) bool {
+		return slices.ContainsFunc(listed, func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) })
+	})
+	if len(listed) > 0 && len(unlisted) > 0 {
+		c.source.note(path, "MQTT clients get no messages, or only some, that the stream %q receives on %q; add that to %s in its metadata",
+			stream, strings.Join(unlisted, " "), mqttlog.FeedKey)
 	}
 }

@@ -110,6 +110,9 @@ func (m *merger) add(found sitepath.File, text string) {
 	if !isSitesOwn && hasKey(tree, "hub") && hasKey(tree, "tunnel") {
 		complain("tunnel", tunnelInInvitation)
 	}
+	if hasKey(tree, "hub") && s.received == nil {
+		s.received = subjectsIn(text)
+	}
 	includes := takeIncludes(tree, complain)
 	shifts := map[string]int{}
 	m.merge("", m.tree, tree, shifts, complain)

@@ -63,7 +63,8 @@ type source struct {
 	imageStore string     // see chooseStoreInImage
 	listeners  []listener // those of further checks
 
-	volatileStore string // see Config.VolatileStore
+	volatileStore string           // see Config.VolatileStore
+	received      ReceivedSubjects // see Config.ReceivedSubjects
 }
 
 // keyProblem is a problem with the value of a key.

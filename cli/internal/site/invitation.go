@@ -27,7 +27,7 @@ type HubMember struct {
 // invitation is the content of the file with which a site joins its hub.
 type invitation struct {
 	*config.Hub
-	received receivedSubjects
+	received config.ReceivedSubjects
 }
 
 // invitationOf checks every member, and returns an invitation with which the site accepts each of them.

@@ -168,7 +168,7 @@ func readInvitation(path string) (*invitation, []byte, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return &invitation{Hub: cfg.Hub, received: subjectsIn(content)}, content, nil
+	return &invitation{Hub: cfg.Hub, received: cfg.ReceivedSubjects()}, content, nil
 }
 
 func writeInvitation(path string, invitation *invitation) error {
@@ -180,6 +180,6 @@ func writeInvitation(path string, invitation *invitation) error {
 
 func invitationFile(path string, invitation *invitation) file {
 	text := invitationTitle(invitation.Site) + "# It has a password. Do not edit it, because the next invitation replaces it.\n" +
-		invitation.received.comment() + "[hub]\n" + tableOf(*invitation.Hub)
+		subjectsComment(invitation.received) + "[hub]\n" + tableOf(*invitation.Hub)
 	return file{path: path, content: []byte(text), mode: private}
 }

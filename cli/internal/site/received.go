@@ -1,14 +1,12 @@
 package site
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/host/usertext"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/node/config"
@@ -17,35 +15,16 @@ import (
 // MQTT clients get the messages of a mirror only on the subjects that its metadata lists. The hub knows those subjects,
 // and the invitation takes them to `init`, which declares the mirror.
 
-// subjectsComment begins the line of an invitation with its receivedSubjects, as JSON. The line is a comment, because a
-// site of release 1.1 refuses a key that it does not know.
-const subjectsComment = "# The subjects that the site receives: "
-
-// receivedSubjects has the subjects of each stream that a site mirrors. It lacks the streams whose subjects are unknown.
-type receivedSubjects map[string][]string
-
-// subjectsIn reads the comment of an invitation. Release 1.1 wrote none.
-func subjectsIn(invitation []byte) receivedSubjects {
-	for line := range strings.Lines(usertext.Decode(invitation)) {
-		var subjects receivedSubjects
-		list, isFound := strings.CutPrefix(strings.TrimSpace(line), subjectsComment)
-		if isFound && json.Unmarshal([]byte(list), &subjects) == nil {
-			return subjects
-		}
-	}
-	return nil
-}
-
-func (r receivedSubjects) comment() string {
+func subjectsComment(r config.ReceivedSubjects) string {
 	if len(r) == 0 {
 		return ""
 	}
-	return subjectsComment + plainJSON(r) + "\n"
+	return config.SubjectsComment + plainJSON(r) + "\n"
 }
 
 // subjectsOf returns those of a site's table. hub is nil if it runs nats-server, so that only the filters are known.
-func subjectsOf(site *config.Site, hub *config.Config) receivedSubjects {
-	all := receivedSubjects{}
+func subjectsOf(site *config.Site, hub *config.Config) config.ReceivedSubjects {
+	all := config.ReceivedSubjects{}
 	for _, c := range site.Copies() {
 		if c.Direction != sitelink.ToSite || sitelink.IsBucket(c.Stream) {
 			continue
