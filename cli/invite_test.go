@@ -99,22 +99,26 @@ func TestARefusedInvitationChangesNothing(t *testing.T) {
 	hub := newHub(t, 1)
 	before := contentOf(hub.shared())
 	for arguments, want := range map[string]string{
-		"south --collect READINGS:NONE":                   `add [[stream]] with name = "NONE"`,
-		"south --object-store firmware":                   `add [[object_store]] with name = "firmware"`,
-		"south --receive COMMANDS:a..b":                   "must be a subject",
-		"south --receive COMMANDS:a.*,a.b":                "overlaps",
-		"south --receive COMMANDS --receive COMMANDS":     "twice",
-		"south --receive ALL --collect ALL:ALL":           "send back",
-		"south --account SYS":                             "account with JetStream",
-		"south --output " + hub.invitation("north"):       "is no invitation of site south",
-		"south --authority " + newCertificate(t).Files.CA: "--authority",
-		"south --max-bytes-per-day lots":                  `a size such as "1GB"`,
-		"north --max-bytes-per-day 1GB":                   "edit its [[site]] table",
-		"north --bucket settings":                         "edit its [[site]] table",
-		"North":                                           "already used",
-		"hub":                                             "JetStream domain",
-		"holdfast":                                        "own cluster",
-		"ACK":                                             "own subjects",
+		"south --collect READINGS:NONE":                                    `add [[stream]] with name = "NONE"`,
+		"south --object-store firmware":                                    `add [[object_store]] with name = "firmware"`,
+		"south --receive COMMANDS:a..b":                                    "must be a subject",
+		"south --receive COMMANDS:commands/south/#":                        `write "commands.south.>"`,
+		"south --collect READINGS:ALL:readings/south/#":                    `write "readings.south.>"`,
+		"south --receive COMMANDS:commands.all,command.south.>":            `"command.south.>" matches none of its subjects`,
+		"south --nats-server 127.0.0.1:7422 --receive COMMANDS:commands.+": `write "commands.*"`,
+		"south --receive COMMANDS:a.*,a.b":                                 "overlaps",
+		"south --receive COMMANDS --receive COMMANDS":                      "twice",
+		"south --receive ALL --collect ALL:ALL":                            "send back",
+		"south --account SYS":                                              "account with JetStream",
+		"south --output " + hub.invitation("north"):                        "is no invitation of site south",
+		"south --authority " + newCertificate(t).Files.CA:                  "--authority",
+		"south --max-bytes-per-day lots":                                   `a size such as "1GB"`,
+		"north --max-bytes-per-day 1GB":                                    "edit its [[site]] table",
+		"north --bucket settings":                                          "edit its [[site]] table",
+		"North":                                                            "already used",
+		"hub":                                                              "JetStream domain",
+		"holdfast":                                                         "own cluster",
+		"ACK":                                                              "own subjects",
 	} {
 		expect(t, "invite --dir "+hub.dir+" "+arguments, exitFailed, want)
 		equal(t, "site.toml after "+arguments, contentOf(hub.shared()), before)
@@ -122,6 +126,22 @@ func TestARefusedInvitationChangesNothing(t *testing.T) {
 	expect(t, "invite a.b", exitUsage, "site name")
 	expect(t, "invite south --collect READINGS", exitUsage, "READINGS:ALL")
 	equal(t, "the invitations", len(sure(os.ReadDir(filepath.Dir(hub.invitation("north"))))), 1)
+}
+
+func TestCheckWarnsOfAFilterThatMatchesNothing(t *testing.T) {
+	t.Parallel()
+	const unmatched = "matches none of its subjects"
+	hub := newHub(t, 1)
+	north, _ := joinHub(t, hub.invitation("north"), "")
+	invitation := contentOf(hub.invitation("north"))
+	writeFile(t, hub.shared(), strings.Replace(contentOf(hub.shared()), `["commands.north.>"]`, `["command.north.>"]`, 1))
+	expect(t, "invite north --dir "+hub.dir, exitFailed, unmatched)
+	equal(t, "the invitation", contentOf(hub.invitation("north")), invitation)
+	expect(t, "check -c "+hub.config(1), 0, `"command.north.>" `+unmatched, "is valid")
+
+	shared := filepath.Join(north, site.SharedFile)
+	writeFile(t, shared, strings.Replace(contentOf(shared), `["readings.north.>"]`, `["reading.north.>"]`, 1))
+	expect(t, "check -c "+filepath.Join(north, "n1", site.ConfigFile), 0, `"readings.north.>" `+unmatched, "is valid")
 }
 
 func TestCheckWarnsOfAStreamThatASiteCanFill(t *testing.T) {

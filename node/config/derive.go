@@ -20,6 +20,13 @@ type derivation struct {
 	source    *source
 	streams   []*derivedStream
 	consumers []definition.Written
+	outgoing  []outgoingCopy
+}
+
+// outgoingCopy is a copy of one of this cluster's streams, with the key of its entry.
+type outgoingCopy struct {
+	sitelink.Copy
+	account, key string
 }
 
 // derivedStream is a stream of the file, or a new one. Its configuration is nil until it is edited.
@@ -69,6 +76,11 @@ func (c *Config) derive() {
 		d.emptyFleet()
 	}
 	c.definitions = d.result()
+	for _, out := range d.outgoing { // only now are all sources of a stream known
+		for _, err := range c.unmatchedFilters(out.account, out.Copy) {
+			c.source.warn(out.key+".filter", "%v", err)
+		}
+	}
 }
 
 // find returns a stream, or nil. An empty account is valid only if there is one account, so it matches any.
@@ -101,6 +113,7 @@ func (d *derivation) addConsumer(account, path string, c sitelink.Copy) {
 		written.AllowShrink = origin.AllowShrink // the consumer has no table of its own
 	}
 	d.consumers = append(d.consumers, written)
+	d.outgoing = append(d.outgoing, outgoingCopy{Copy: c, account: account, key: path})
 }
 
 // declared returns a stream of the file, or nil after a complaint. A derived definition would replace the

@@ -3,7 +3,6 @@ package site
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -40,6 +39,9 @@ func (h *Hub) invitationOf(site *config.Site, password string) (*invitation, err
 		}
 		members = append(members, m)
 	}
+	if err := site.CheckFilters(members[0].Config); err != nil {
+		return nil, err
+	}
 	invitation, err := newInvitation(site, password, h.AuthorityFile)
 	if err != nil {
 		return nil, err
@@ -56,7 +58,7 @@ func (h *Hub) invitationOf(site *config.Site, password string) (*invitation, err
 	}
 	for i := range invitation.Mirrors {
 		mirror := &invitation.Mirrors[i]
-		copyLimits(mirror, declaredStream(members[0].Config, site.Account, mirror.Stream))
+		copyLimits(mirror, members[0].DeclaredStream(site.Account, mirror.Stream)) // the hub's check demands that stream
 	}
 	invitation.received = subjectsOf(site, members[0].Config)
 	return invitation, nil
@@ -128,20 +130,6 @@ func admit(invitation *config.Hub, m HubMember) error {
 		}
 	}
 	return verify()
-}
-
-// declaredStream returns the definition of a stream that a site receives. The hub's check has made sure that it has one.
-func declaredStream(hub *config.Config, account, name string) *server.StreamConfig {
-	stream := &server.StreamConfig{}
-	for _, d := range hub.Definitions() {
-		sameAccount := d.Account == account || d.Account == "" || account == ""
-		if d.Stream == name && d.Consumer == "" && sameAccount {
-			_ = json.Unmarshal([]byte(d.Config), stream) // the text was made of such a value
-			break
-		}
-	}
-	stream.Name = name
-	return stream
 }
 
 // copyLimits gives a mirror the limits of its origin, because it would otherwise grow for ever.

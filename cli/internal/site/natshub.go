@@ -32,6 +32,9 @@ func (h *NATSHub) Invite(site config.Site, path string, newPassword bool) (steps
 	if err := site.Check(); err != nil {
 		return "", err
 	}
+	if err := site.CheckFilters(nil); err != nil {
+		return "", err
+	}
 	invitation, err := newInvitation(&site, password, h.AuthorityFile)
 	if err != nil {
 		return "", err

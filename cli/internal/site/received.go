@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/node/config"
@@ -31,7 +29,7 @@ func subjectsOf(site *config.Site, hub *config.Config) config.ReceivedSubjects {
 		}
 		subjects := c.Filter
 		if !suitDevices(subjects) && hub != nil {
-			subjects = storedSubjects(declaredStream(hub, site.Account, c.Stream))
+			subjects = hub.StoredSubjects(site.Account, c.Stream)
 		}
 		if suitDevices(subjects) {
 			all[c.Stream] = subjects
@@ -45,17 +43,6 @@ func subjectsOf(site *config.Site, hub *config.Config) config.ReceivedSubjects {
 func suitDevices(subjects []string) bool {
 	isUnsuited := func(subject string) bool { return subject == ">" || strings.ContainsAny(subject, "#+,") }
 	return len(subjects) > 0 && !slices.ContainsFunc(subjects, isUnsuited)
-}
-
-// storedSubjects returns nil if the stream may have other subjects than those of its configuration.
-func storedSubjects(stream *server.StreamConfig) []string {
-	switch {
-	case stream.Mirror != nil || len(stream.Sources) > 0 || stream.SubjectTransform != nil:
-		return nil
-	case len(stream.Subjects) == 0:
-		return []string{stream.Name}
-	}
-	return stream.Subjects
 }
 
 // deviceMirrors returns the mirrors whose messages are meant for the MQTT clients of a new site.
