@@ -12,6 +12,7 @@ const chromiumOptions = {
   args: ["--disable-gpu", "--disable-quic", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*"],
 };
 
+// Playwright stays at 1.64. Later releases begin with emulation.setMediaFeaturesOverride, which Firefox 157 does not know yet.
 const firefoxOptions = {
   executablePath: process.env.FIREFOX,
   channel: "moz-firefox", // an unpatched Firefox, through WebDriver BiDi
