@@ -172,7 +172,7 @@ func TestWrongSelectionsNameTheirRemedy(t *testing.T) {
 	}
 	for query, remedy := range map[string]string{
 		"messages?subject=r/a/t": "write r.a.t", "messages?subject=r/%23&format=csv": `write r.\u003e`, "plot?subject=r/+/t": "write r.*.t",
-		"subjects?subject=r/%2B/t": "write r.*.t", "messages?since=noon": "must be like", "messages?until=2025-03-04T02:00": "must be like",
+		"subjects?subject=r/%2B/t": "write r.*.t", "messages?since=noon": "must be like", "messages?until=9999-12-31T00:00Z": "to 2261", "messages?until=2025-03-04T02:00": "must be like",
 		"messages?since=2025-03-04T02:00Z&until=2025-03-04T01:00Z": "until is before since", "messages?format=xls": "json or csv",
 		"messages?format=csv&limit=5": "takes subject, original, since, until, fields", "messages?fields=t": "unknown here",
 		"messages?format=csv&decimal=,": "point or comma", "messages?format=csv&fields=a,,b": "empty name", "plot": "at most 6 lines",

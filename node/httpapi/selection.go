@@ -70,7 +70,7 @@ func (r *request) time(name string) (time.Time, error) {
 	}
 	at, err := timetext.Parse(text)
 	if err != nil || at.Year() < 1970 || at.Year() > 2261 {
-		return at, failf(http.StatusBadRequest, "%s is %.100q, but must be like 2026-05-17T08:30:00Z or 2026-05-17T10:30%%2B02:00", name, text)
+		return at, failf(http.StatusBadRequest, "%s is %.100q, but must be like 2026-05-17T08:30:00Z or 2026-05-17T10:30%%2B02:00, from 1970 to 2261", name, text)
 	}
 	return at, nil
 }
