@@ -10,21 +10,28 @@ import (
 	"holdfast/internal/health"
 	"holdfast/internal/sites/silentsite"
 	"holdfast/node/status/events"
+	"holdfast/node/status/nodestatus"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
 
-// copyWarnings returns the kinds and the texts of a hub's warnings about sites and sources, for each of its running members.
+// copyWarningsOf returns the kinds and the texts of a member's warnings about sites and sources.
+func copyWarningsOf(status *nodestatus.Status) string {
+	var texts []string
+	for _, p := range status.Problems {
+		if p.Kind == health.SilentSite || p.Kind == health.Source {
+			text, _, _ := strings.Cut(p.Text, ",")
+			texts = append(texts, p.Kind+": "+text)
+		}
+	}
+	return strings.Join(texts, "; ")
+}
+
+// copyWarnings returns those of each running member of a hub.
 func (s *secureSite) copyWarnings() (all []string) {
 	for _, n := range s.nodes {
-		var texts []string
-		for _, p := range n.Status().Problems {
-			if p.Kind == health.SilentSite || p.Kind == health.Source {
-				text, _, _ := strings.Cut(p.Text, ",")
-				texts = append(texts, p.Kind+": "+text)
-			}
-		}
-		all = append(all, strings.Join(texts, "; "))
+		all = append(all, copyWarningsOf(n.Status()))
 	}
 	return all
 }
@@ -69,6 +76,12 @@ func TestAHubNamesItsSilentSites(t *testing.T) {
 	north.nodes[0].Kill()
 	south.nodes[0].Kill()
 	const both = "silent_site: site north is silent; silent_site: site south is silent"
+	// The restart of a member is no outage of the hub. So the member does not wait again, and warns as soon as it serves.
+	hub.nodes[2].Shutdown()
+	wait.Until(t, silentsite.After+generous, "the others warn", func() bool { return copyWarningsOf(hub.nodes[0].Status()) == both })
+	hub.nodes[2] = inprocess.StartFile(t, hub.config(3))
+	wait.Until(t, generous, "the member serves", func() bool { return hub.nodes[2].Status().Serving })
+	equal(t, "its warnings", copyWarningsOf(hub.nodes[2].Status()), both)
 	awaitWarnings(both)
 	awaitText(t, eventsOfSites, "[site north site south]")
 

@@ -76,7 +76,7 @@ var nodeLayers = map[string]layer{
 	"node/recovery/backup":          {imports: []string{"internal/host/usertext", "internal/host/atomicfile", "node/machine", "protocol", "wal"}},
 	"node/status/bugreport":         {imports: []string{"internal/natsfile", "internal/host/usertext", "node/config", "node/status/monitorclient", "wal"}},
 	"node/status/collect/peerreport": {imports: []string{
-		"node/status/silence", "internal/mqtt/bridge",
+		"node/status/silence", "internal/mqtt/bridge", "internal/sites/silentsite",
 		"internal/forecast", "internal/mqtt/mqttlog", "node/recovery/archive", "node/status/collect/workmeter", "node/status/findings", "node/status/nodestatus", "protocol"}},
 	"node/recovery/recorder": {imports: []string{"internal/forecast", "internal/host/atomicfile", "internal/host/mounts", "mesh", "node/config", "node/machine",
 		"node/member", "node/recovery/archive", "node/recovery/backup", "node/recovery/record", "protocol", "replication", "wal"}},

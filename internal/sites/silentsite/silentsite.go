@@ -3,7 +3,8 @@
 // A site is silent while its newest report is older than [After]. It falls silent only once the hub has been able to store
 // reports for that long, so the hub's own outage is blamed on no site. Nothing but a report ends a silence.
 //
-// Every member has the reports, and so judges by itself. A new leader changes nothing.
+// Every member has the reports, and so judges by itself. A new leader changes nothing. The members share their [Uptime], so
+// the outage of one member is none of the hub.
 package silentsite
 
 import (
@@ -23,6 +24,8 @@ const (
 	Notice = time.Minute
 	// shortOutage is too short to make a running site silent. It costs that site at most one report, as an election may.
 	shortOutage = sitereport.InvitedInterval / 2
+	// uptimeStep keeps a member from sending its Uptime anew after each look.
+	uptimeStep = shortOutage / 3
 
 	// maxWarnings bounds a status, and maxNames a text about several sites.
 	maxWarnings = 100
@@ -44,22 +47,40 @@ type Site struct {
 // IsOverdue reports whether the site is silent at the log's time now, or may be so within Notice.
 func (s *Site) IsOverdue(now int64) bool { return now-s.ReportedAt > int64(After-Notice) }
 
+// Uptime is a span of the log's time in which the hub could store reports, apart from short outages.
+type Uptime struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// lasts reports whether the span goes on if the hub can store reports at the time now.
+func (u Uptime) lasts(now int64) bool { return u.To != 0 && now-u.To <= int64(shortOutage) }
+
 // Watch follows the sites at one member. The zero Watch is ready for use.
 type Watch struct {
-	hearsSince, heardAt int64 // in the log's time
-	isSilent            map[ID]bool
+	uptime   Uptime
+	isSilent map[ID]bool
+}
+
+// Uptime returns the latest one that this member knows of, for the other members.
+func (w *Watch) Uptime() Uptime {
+	return Uptime{From: w.uptime.From, To: w.uptime.To - w.uptime.To%int64(uptimeStep)}
 }
 
 // Judge sets IsSilent of the overdue sites. A site that has it already was silent before this member started. hears says
-// that the hub can store reports. Call it every few seconds, because a pause between two calls counts as an outage.
-func (w *Watch) Judge(overdue []Site, now int64, hears bool) {
+// that the hub can store reports. Call it every few seconds, because a pause between two calls counts as an outage, unless
+// the Uptime of another member covers it.
+func (w *Watch) Judge(overdue []Site, now int64, hears bool, others []Uptime) {
 	if hears {
-		if w.heardAt == 0 || now-w.heardAt > int64(shortOutage) {
-			w.hearsSince = now
+		from := now
+		for _, u := range slices.Concat(others, []Uptime{w.uptime}) {
+			if u.lasts(now) {
+				from = min(from, u.From)
+			}
 		}
-		w.heardAt = now
+		w.uptime = Uptime{From: from, To: now}
 	}
-	hasWaited := hears && now-w.hearsSince > int64(After)
+	hasWaited := hears && now-w.uptime.From > int64(After)
 	isSilent := map[ID]bool{}
 	for i := range overdue {
 		s := &overdue[i]

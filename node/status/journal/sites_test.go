@@ -19,6 +19,7 @@ const siteStep = 5 * time.Second
 type hubRig struct {
 	*rig
 	watch      silentsite.Watch
+	other      silentsite.Watch // of a second member
 	isFull     bool
 	isDead     []bool
 	reportedAt []time.Time
@@ -44,8 +45,9 @@ func (h *hubRig) spend(d time.Duration) {
 			}
 		}
 		if h.status.Serving {
+			h.other.Judge(slices.Clone(overdue), now, !h.isFull, []silentsite.Uptime{h.watch.Uptime()})
 			h.RecallSilentSites(overdue)
-			h.watch.Judge(overdue, now, !h.isFull)
+			h.watch.Judge(overdue, now, !h.isFull, []silentsite.Uptime{h.other.Uptime()})
 			h.status.OverdueSites, h.status.Problems = overdue, silentsite.Warnings(overdue)
 		}
 		h.pass(siteStep)
@@ -58,10 +60,21 @@ func (h *hubRig) elect() {
 	h.status.Serving = true
 }
 
-// restart takes a while to judge the sites again, as a member does that has to catch up.
+// restartMember restarts one of the two members, while the other one serves.
+func (h *hubRig) restartMember(isOther bool) {
+	if isOther {
+		h.other = silentsite.Watch{}
+	} else {
+		h.watch = silentsite.Watch{}
+	}
+	h.spend(siteStep)
+}
+
+// restart is that of the whole hub. It takes a while to judge the sites again, as a member does that has to catch up.
 func (h *hubRig) restart(after time.Duration) {
 	h.halt()
 	h.cutPower(after)
+	h.other = silentsite.Watch{}
 	h.watch, h.status.OverdueSites, h.status.Problems = silentsite.Watch{}, nil, nil
 	h.run()
 	for range 3 {
@@ -131,7 +144,8 @@ func TestMoreThanFiveSitesInAMinuteShareAnEvent(t *testing.T) {
 }
 
 // The rule: a site has a warning if it has been dead for long while the hub could hear it, and keeps that until it reports.
-// A site that runs gets none. An open event names each site that has had a warning for over a minute.
+// A site that runs gets none. The restart of a single member changes nothing.
+// An open event names each site that has had a warning for over a minute.
 func TestSilentSitesFollowTheirRule(t *testing.T) {
 	const sites = 12
 	for seed := range uint64(10) {
@@ -139,7 +153,7 @@ func TestSilentSitesFollowTheirRule(t *testing.T) {
 		var diedAt, warnedAt [sites]time.Time
 		var hearsSince time.Time
 		for range 60 {
-			switch i := random.IntN(sites); random.IntN(8) {
+			switch i := random.IntN(sites); random.IntN(10) {
 			case 0, 1, 2:
 				h.isDead[i] = !h.isDead[i]
 			case 3:
@@ -153,6 +167,9 @@ func TestSilentSitesFollowTheirRule(t *testing.T) {
 				h.isFull = true
 				h.spend(time.Duration(random.IntN(600)) * time.Second)
 				h.isFull, hearsSince = false, h.now
+			case 7, 8:
+				h.restartMember(i%2 == 0)
+				h.restartMember(i%3 == 0)
 			}
 			for i, isDead := range h.isDead {
 				if !isDead {

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/forecast"
 	"holdfast/internal/mqtt/bridge"
+	"holdfast/internal/sites/silentsite"
 	"holdfast/node/recovery/archive"
 	"holdfast/node/status/collect/workmeter"
 	"holdfast/node/status/findings"
@@ -66,6 +67,8 @@ type Report struct {
 	Findings findings.List `json:"findings,omitzero"`
 	// Silence is its last sample of silent subjects. It is nil unless the member has served ever since.
 	Silence *silence.View `json:"silence,omitempty"`
+	// HubUptime says for how long a hub has been able to store the reports of its sites. It is zero at any other cluster.
+	HubUptime silentsite.Uptime `json:"hub_uptime,omitzero"`
 	// Displacements are those of its own devices.
 	Displacements []findings.Displacement `json:"displacements,omitempty"`
 	// Clients are those of its own listeners. It is nil until it accepts clients.

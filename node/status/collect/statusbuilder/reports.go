@@ -38,6 +38,9 @@ func (o *Observer) shareReport(s *nodestatus.Status, members []mesh.MemberView) 
 	p.own.HeardBoots = p.heardBoots(members)
 	p.own.Boot = p.boot.Load() // after those of the others; see Report.HeardBoots
 	p.own.Silence = o.silences.sharedView(s)
+	if o.config.IsHub() {
+		p.own.HubUptime = o.sites.Uptime()
+	}
 	o.mergeFindings(s)
 	if r := s.Repairs; r.Entries > 0 || r.Waiting > 0 || r.DiskFailing {
 		p.own.Repairs = &r

@@ -36,11 +36,31 @@ func (o *Observer) describeSilentSites(s *nodestatus.Status) {
 			o.journal.RecallSilentSites(w.overdue)
 		}
 		storesReports := s.Shortage == "" && s.MemoryShortage == ""
-		w.Judge(w.overdue, now, storesReports)
+		w.Judge(w.overdue, now, storesReports, o.hubUptimes(s))
 		w.warnings = silentsite.Warnings(w.overdue)
 	}
 	s.OverdueSites = w.overdue
 	nodestatus.Add(s, w.warnings...)
+}
+
+// awaitsFirstLook reports whether this member of a hub cannot judge the sites yet. It needs the current state, and what its leader
+// knows of the hub's uptime.
+func (o *Observer) awaitsFirstLook(s *nodestatus.Status) bool {
+	if !o.config.IsHub() || o.sites.overdue != nil {
+		return false
+	}
+	hasHeardLeader := s.Leader == s.Name || o.reports.reportOf(s.Leader, s).Role != ""
+	return !o.member.KeepsUp() || !hasHeardLeader
+}
+
+// hubUptimes returns those of the other members.
+func (o *Observer) hubUptimes(s *nodestatus.Status) (all []silentsite.Uptime) {
+	for i := range s.Members {
+		if name := s.Members[i].Name; name != s.Name {
+			all = append(all, o.reports.reportOf(name, s).HubUptime)
+		}
+	}
+	return all
 }
 
 // overdueSites never returns nil. It leaves out the sites that have never reported.

@@ -30,6 +30,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 		s.Role, s.Term, s.Leader = raft.Role.String(), raft.Term, raft.Leader.Name
 		s.Commit, s.Last = raft.Commit, raft.Last
 	}
+	s.Serving = s.Serving && !o.awaitsFirstLook(s) // the status would lack the warnings about silent sites
 	s.Shortage, s.RoomBytes = m.Shortage()
 	s.RefusedForSpace = o.meter.Totals().Refusals[workmeter.DiskFull]
 	s.DiskForecast = o.findings.diskForecast
