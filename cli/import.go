@@ -6,6 +6,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
 	"holdfast/node/offline"
@@ -44,7 +45,7 @@ continues when you run it again.`,
 			}
 			files = append(files, f)
 		}
-		nc, err := connect()
+		nc, err := connect(nats.NoReconnect())
 		if err != nil {
 			return err
 		}

@@ -54,13 +54,24 @@ type Choice struct {
 // times. An import can be repeated, and then stores only the messages that the earlier ones have not.
 // For that it writes to the key-value bucket holdfast_imports. What a stream cannot take is passed over and named at the end:
 // ErrIncomplete, if nothing brings it back.
+//
+// Connect with nats.NoReconnect. A connection that returns would store the later messages without those that it has lost.
+// When ctx ends, the import still waits for the responses to the messages that it has sent.
 func Import(ctx context.Context, out io.Writer, export Export, nc *nats.Conn, choice Choice) error {
 	js, err := jetstream.New(nc)
 	if err != nil {
 		return fmt.Errorf("import: %w", err)
 	}
 	choice.Add = choice.Add || choice.Purged
-	i := importer{ctx: ctx, out: out, nc: nc, js: js, choice: choice, targets: map[string]*target{}}
+	connected, disconnect := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer disconnect(nil)
+	closed := nc.StatusChanged(nats.CLOSED)
+	defer nc.RemoveStatusListener(closed)
+	go func() {
+		<-closed
+		disconnect(nats.ErrConnectionClosed)
+	}()
+	i := importer{ctx: ctx, connected: connected, out: out, nc: nc, js: js, choice: choice, targets: map[string]*target{}}
 	err = export(i.line)
 	if err == nil {
 		err = i.open()
@@ -88,6 +99,9 @@ type importer struct {
 	flying  []flight
 	bytes   int // of the messages in flying
 
+	// connected outlasts ctx, so that an interrupted import learns and records what it has stored.
+	connected context.Context
+
 	sessions   bool // of MQTT clients were passed over
 	unrecorded bool // the bucket of records cannot be used
 }
@@ -101,6 +115,8 @@ type flight struct {
 func (i *importer) line(line *Line) error {
 	account := cmp.Or(line.Account, server.DEFAULT_GLOBAL_ACCOUNT)
 	switch {
+	case i.ctx.Err() != nil:
+		return fmt.Errorf("%w; run the import again to continue it", context.Cause(i.ctx))
 	case i.choice.Account != "" && i.choice.Account != account, i.choice.Stream != "*" && i.choice.Stream != line.Stream:
 		return nil
 	case i.account != "" && i.account != account:
@@ -216,7 +232,7 @@ var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
 
 // settle waits for the answers that are missing. An error: the import cannot go on.
 func (i *importer) settle() (err error) {
-	ctx, cancel := context.WithTimeout(i.ctx, importPatience)
+	ctx, cancel := context.WithTimeout(i.connected, importPatience)
 	defer cancel()
 	for _, f := range i.flying {
 		before := f.target.stored
@@ -237,8 +253,12 @@ func (i *importer) settle() (err error) {
 }
 
 func (f *flight) land(ctx context.Context) error {
+	stored, failed, ended := f.ack.Ok(), f.ack.Err(), ctx.Done()
+	if len(stored)+len(failed) > 0 { // a response that has arrived counts, also after the end of the connection
+		ended = nil
+	}
 	select {
-	case ack := <-f.ack.Ok():
+	case ack := <-stored:
 		switch {
 		case ack.Stream != f.target.name:
 			return fmt.Errorf("the stream %s stored it instead: the streams were changed during the import", ack.Stream)
@@ -251,7 +271,7 @@ func (f *flight) land(ctx context.Context) error {
 			f.target.totals[f.ack.Msg().Subject], _ = new(big.Int).SetString(ack.Value, 10)
 		}
 		return nil
-	case err := <-f.ack.Err():
+	case err := <-failed:
 		// What is wrong with this message says nothing about the next.
 		var refused *jetstream.APIError
 		if errors.As(err, &refused) && refused.ErrorCode != tooMany && (refused.Code < 500 || refused.ErrorCode == storeFailed) {
@@ -259,8 +279,8 @@ func (f *flight) land(ctx context.Context) error {
 			return nil
 		}
 		return err
-	case <-ctx.Done():
-		return fmt.Errorf("no response: %w", ctx.Err())
+	case <-ended:
+		return fmt.Errorf("no response: %w", context.Cause(ctx))
 	}
 }
 

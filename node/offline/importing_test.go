@@ -2,6 +2,7 @@ package offline
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -173,6 +174,28 @@ func TestImportGoesOnWhereItStopped(t *testing.T) {
 		}
 		o.wants(t, "a", "a", "b", "c")
 	}
+}
+
+func TestAnInterruptedImportCountsAllThatItHasSent(t *testing.T) {
+	const sent = 500
+	connect := startServer(t)
+	o := &orders{config: `"subjects":["orders.>"]`}
+	o.serve(t, connect())
+	ctx, interrupt := context.WithCancel(t.Context())
+	export := func(fn func(line *Line) error) error {
+		return exportOf(slices.Repeat([]string{"a"}, 2*sent)...)(func(line *Line) error {
+			if line.Sequence > sent {
+				interrupt()
+			}
+			return fn(line)
+		})
+	}
+	var out strings.Builder
+	err := Import(ctx, &out, export, connect(), Choice{Stream: "*"})
+	if !errors.Is(err, context.Canceled) || !strings.Contains(out.String(), fmt.Sprint(sent, " ")) {
+		t.Errorf("import: %v\n%s", err, &out)
+	}
+	o.wants(t, slices.Repeat([]string{"a"}, sent)...)
 }
 
 // Nothing is put behind other messages, unless that is asked for; then what the stream has

@@ -133,14 +133,14 @@ func (i *importer) saveRecord(t *target) {
 	if i.unrecorded {
 		return
 	}
-	bucket, err := i.js.KeyValue(i.ctx, recordBucket)
+	bucket, err := i.js.KeyValue(i.connected, recordBucket)
 	if errors.Is(err, jetstream.ErrBucketNotFound) {
-		bucket, err = i.js.CreateKeyValue(i.ctx, jetstream.KeyValueConfig{Bucket: recordBucket, MaxBytes: recordBytes, Replicas: t.config.Replicas,
+		bucket, err = i.js.CreateKeyValue(i.connected, jetstream.KeyValueConfig{Bucket: recordBucket, MaxBytes: recordBytes, Replicas: t.config.Replicas,
 			Description: "Where `holdfast import` began in each stream. Delete it when you will repeat no import."})
 	}
 	if err == nil {
 		value, _ := json.Marshal(t.record) // the times came from JSON
-		_, err = bucket.Put(i.ctx, t.recordKey(), value)
+		_, err = bucket.Put(i.connected, t.recordKey(), value)
 	}
 	if i.unrecorded = err != nil; i.unrecorded {
 		fmt.Fprintf(i.out, "warning: cannot write to the bucket %s (%v); do not repeat this import with --add, which would store messages twice\n", recordBucket, err)
