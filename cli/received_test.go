@@ -154,3 +154,13 @@ func TestCheckNamesTheReceivedSubjectsThatDevicesDoNotGet(t *testing.T) {
 		equal(t, "the subjects that check names for "+subjects, got, want)
 	}
 }
+
+func TestCheckNamesTheCollectedSubjectsThatAHubsDevicesDoNotGet(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "hub")
+	expect(t, "init --secure --mqtt --dir "+dir+" n1=127.0.0.1", 0)
+	shared := filepath.Join(dir, site.SharedFile)
+	writeFile(t, shared, contentOf(shared)+"[[stream]]\nname = 'ALL'\nmax_bytes = '1MB'\nmetadata = { 'holdfast.mqtt_subjects' = 'readings.>' }\n")
+	expect(t, "invite north --collect READINGS:ALL:readings.north.>,alarms.north.> --dir "+dir, 0)
+	expect(t, "check -c "+filepath.Join(dir, "n1", site.ConfigFile), 0, `"ALL" receives on "alarms.north.>";`)
+}

@@ -36,19 +36,23 @@ func subjectsIn(invitation string) ReceivedSubjects {
 	return nil
 }
 
-// NoteMirrorsWithoutDevices is for further checks, if the node serves MQTT. It notes each stream that the site receives from
-// its hub, and of which some messages reach no MQTT client. An empty list of subjects says that this is intended.
-func (c *Config) NoteMirrorsWithoutDevices() {
+// NoteCopiesWithoutDevices is for further checks, if the node serves MQTT. It notes each stream that gets messages from a hub or
+// from invited sites, of which some reach no MQTT client. An empty list of subjects says that this is intended. So does a missing
+// list at a hub, whose readings are often only for programs.
+func (c *Config) NoteCopiesWithoutDevices() {
+	if c.Hub == nil && !c.IsHub() {
+		return
+	}
 	for _, d := range c.definitions {
 		var stream server.StreamConfig
-		if c.Hub == nil || d.Consumer != "" || sitelink.IsBucket(d.Stream) || json.Unmarshal([]byte(d.Config), &stream) != nil {
-			continue
-		}
-		if _, isReceived := sitelink.CopyOfSource(stream.Mirror); !isReceived {
+		if d.Consumer != "" || sitelink.IsBucket(d.Stream) || json.Unmarshal([]byte(d.Config), &stream) != nil {
 			continue
 		}
 		if list, hasKey := stream.Metadata[mqttlog.FeedKey]; hasKey {
-			c.noteUnlistedSubjects(d.Path, d.Stream, strings.Fields(list))
+			c.noteUnlistedSubjects(d.Path, d.Stream, c.copiedSubjects(d.Account, d.Stream), strings.Fields(list))
+			continue
+		}
+		if _, isReceived := sitelink.CopyOfSource(stream.Mirror); !isReceived {
 			continue
 		}
 		table := "its table"
@@ -60,9 +64,22 @@ func (c *Config) NoteMirrorsWithoutDevices() {
 	}
 }
 
-// noteUnlistedSubjects notes the subjects of the invitation that the list of a stream does not cover.
-func (c *Config) noteUnlistedSubjects(path, stream string, listed []string) {
-	unlisted := slices.DeleteFunc(slices.Clone(c.source.received[stream]), func(subject string) bool {
+// copiedSubjects returns the known subjects that a stream gets from the hub, or collects from invited sites.
+func (c *Config) copiedSubjects(account, stream string) []string {
+	subjects := slices.Clone(c.source.received[stream])
+	for _, site := range c.Sites {
+		for _, collected := range site.Collect {
+			if collected.Into == stream && (site.Account == account || site.Account == "" || account == "") {
+				subjects = append(subjects, collected.Filter...)
+			}
+		}
+	}
+	return subjects
+}
+
+// noteUnlistedSubjects notes the copied subjects that the list of a stream does not cover.
+func (c *Config) noteUnlistedSubjects(path, stream string, copied, listed []string) {
+	unlisted := slices.DeleteFunc(copied, func(subject string) bool {
 		return slices.ContainsFunc(listed, func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) })
 	})
 	if len(listed) > 0 && len(unlisted) > 0 {

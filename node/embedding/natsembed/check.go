@@ -76,7 +76,7 @@ func check(cfg *config.Config) *included {
 	in.addMosquitto(cfg, cfg.Complain)
 	in.noteMosquitto(cfg)
 	if in.options.MQTT.Port != 0 || cfg.MQTT.Include != "" || len(cfg.Bridges()) > 0 {
-		cfg.NoteMirrorsWithoutDevices()
+		cfg.NoteCopiesWithoutDevices()
 	}
 	in.noteIgnored(cfg)
 	for _, warning := range natsfile.RepeatedSettings(cfg.NATS.Include) {
