@@ -177,7 +177,7 @@ func (in *included) peersOfUsers(cfg *config.Config, accounts []string) map[stri
 	peers := map[string]*permit.Account{}
 	for i, name := range accounts {
 		if peers[name] == nil {
-			peers[name] = &permit.Account{IsChecked: in.servesConsumersAlone(cfg, name), Domain: in.domain}
+			peers[name] = &permit.Account{IsChecked: in.servesConsumersAlone(cfg, name)}
 		}
 		peers[name].Add(&cfg.Users[i])
 	}

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/node/config"
 )
 
@@ -58,41 +56,6 @@ func TestPermissionsNameForeignConsumersOnlyWhereTheFrontEndDoesNotCheck(t *test
 			denied := in.options.Users[0].Permissions.Publish.Deny
 			if slices.Contains(denied, "$JS.API.CONSUMER.DELETE.JOBS.u1") != c.isDenied || slices.Contains(denied, "$JS.API.CONSUMER.DELETE.JOBS.u0") {
 				t.Errorf("u0 is denied %q", denied)
-			}
-		})
-	}
-}
-
-func TestAUserAcksInAnotherDomainOnlyIfItCanUseTheConsumersThere(t *testing.T) {
-	const north = "jetstream { domain: north }\n"
-	for _, c := range []struct {
-		name, include, publish, ownDomain string
-		mayAckAtHub                       bool
-	}{
-		{name: "no domain", ownDomain: "_"},
-		{name: "a domain", include: north, ownDomain: "north"},
-		{name: "the own API is listed", include: north, publish: "$JS.API.>", ownDomain: "north"},
-		{name: "the hub's API is listed", include: north, publish: "$JS.hub.API.>", ownDomain: "north", mayAckAtHub: true},
-		{name: "a mapped API", include: north + `mappings { "$JS.API.>": "$JS.hub.API.>" }`, ownDomain: "north", mayAckAtHub: true},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			cfg := &config.Config{Users: []config.User{{Name: "u", PasswordHash: "hash", Read: []string{"LOG"}, Consume: []string{"JOBS/w"}}}}
-			cfg.NATS.Include = writeConf(t, c.include)
-			if c.publish != "" {
-				cfg.Users[0].Publish = []string{c.publish}
-			}
-			in, err := readConfigured(cfg, false)
-			if err != nil {
-				t.Fatal(err)
-			}
-			allowed := in.options.Users[0].Permissions.Publish.Allow
-			for _, form := range []string{"$JS.ACK.%s.HASH.LOG.w.1.1.1.1.0", "$JS.ACK.%s.HASH.JOBS.w.1.1.1.1.0", "$JS.FC.%s.HASH.LOG.w.word"} {
-				for domain, want := range map[string]bool{c.ownDomain: true, "hub": c.mayAckAtHub} {
-					subject := fmt.Sprintf(form, domain)
-					if got := slices.ContainsFunc(allowed, func(pattern string) bool { return server.SubjectsCollide(pattern, subject) }); got != want {
-						t.Errorf("%s is allowed: %t, want %t", subject, got, want)
-					}
-				}
 			}
 		})
 	}

@@ -1,7 +1,6 @@
 package permit
 
 import (
-	"cmp"
 	"hash/maphash"
 	"slices"
 	"strings"
@@ -46,7 +45,6 @@ type Account struct {
 	// IsChecked promises that only Holdfast's own front end serves the account's requests for consumers. Package rights
 	// checks them there, so the permissions need not name the consumers of all other users.
 	IsChecked bool
-	Domain    string // of this cluster's JetStream
 
 	inboxes subjectIndex // of every user
 	// protected has the consumers that are declared, or that a user's table names, each with its deliver subject or "".
@@ -54,8 +52,8 @@ type Account struct {
 	deliverSubjects subjectIndex
 	// deliveredTo has the deliver subjects that each possible entry of a consume list covers.
 	deliveredTo map[rights.Consumer][]string
-	// reading has the results of requestsToRead by domain and stream, so that readers share these texts.
-	reading map[[2]string][]string
+	// reading has the results of requestsToRead by stream, so that its readers share these texts.
+	reading map[string][]string
 	lists   map[uint64][]string // see share
 }
 
@@ -123,13 +121,12 @@ func (a *Account) Permissions(u *config.User) (*server.Permissions, error) {
 		g.allow(sharedInboxes, privateInboxes, "_R_.>")
 	}
 	g.readable = readableBy(u)
-	domain := a.domainOfResponses(u)
 	for _, stream := range g.readable {
-		g.allow(a.requestsToRead(domain, stream)...)
+		g.allow(a.requestsToRead(stream)...)
 	}
 	for _, c := range ConsumersOf(u) {
 		if !slices.Contains(g.readable, c.Stream) { // otherwise the requests to read cover these
-			g.allow(requestsToConsume(domain, c)...)
+			g.allow(requestsToConsume(c)...)
 		}
 	}
 	for _, bucket := range u.WriteBuckets {
@@ -145,18 +142,6 @@ func (a *Account) Permissions(u *config.User) (*server.Permissions, error) {
 		*list = a.share(slices.Compact(*list))
 	}
 	return &server.Permissions{Publish: new(g.publish), Subscribe: new(g.subscribe)}, nil
-}
-
-// domainOfResponses returns the token for the domain in a user's acks. Acks cross links, and a linked cluster does not know
-// the user. So the token is * only for a user who can send requests to the consumers of another cluster.
-func (a *Account) domainOfResponses(u *config.User) string {
-	namesDomain := func(subject string) bool {
-		return strings.HasPrefix(subject, "$JS.") && !strings.HasPrefix(subject, api) && server.SubjectsCollide(subject, "$JS.*.API.CONSUMER.>")
-	}
-	if !a.IsChecked || slices.ContainsFunc(u.Publish, namesDomain) {
-		return "*"
-	}
-	return cmp.Or(a.Domain, "_")
 }
 
 // share returns an equal list without spare capacity. Users with the same list get the same slice.
@@ -244,37 +229,35 @@ func requestsToInspect(stream string) []string {
 }
 
 // requestsToConsume receive from a consumer that exists.
-func requestsToConsume(domain string, c rights.Consumer) []string {
-	requests := []string{api + "CONSUMER.INFO." + tokens(c), api + "CONSUMER.MSG.NEXT." + tokens(c)}
-	return slices.Concat(requestsToInspect(c.Stream), requests, responses(domain, c))
+func requestsToConsume(c rights.Consumer) []string {
+	return slices.Concat(requestsToInspect(c.Stream), []string{api + "CONSUMER.INFO." + tokens(c), api + "CONSUMER.MSG.NEXT." + tokens(c)}, responses(c))
 }
 
 // responses returns the subjects of a consumer's acks and flow control.
-func responses(domain string, c rights.Consumer) []string {
-	return append(bothFormats("$JS.ACK.", domain, c, ".*.*.*.*.*"), bothFormats("$JS.FC.", domain, c, ".*")...)
+func responses(c rights.Consumer) []string {
+	return append(bothFormats("$JS.ACK.", c, ".*.*.*.*.*"), bothFormats("$JS.FC.", c, ".*")...)
 }
 
 // bothFormats returns the subjects of acks or flow control, without and with a domain and an account hash. They have an
 // exact number of tokens. With > at the end, the first would match the second for every other consumer.
-func bothFormats(prefix, domain string, c rights.Consumer, tail string) []string {
-	return []string{prefix + tokens(c) + tail, prefix + domain + ".*." + tokens(c) + tail}
+func bothFormats(prefix string, c rights.Consumer, tail string) []string {
+	return []string{prefix + tokens(c) + tail, prefix + "*.*." + tokens(c) + tail}
 }
 
 // requestsToRead get messages, and use consumers. Clients choose random names for those.
-func (a *Account) requestsToRead(domain, stream string) []string {
-	key := [2]string{domain, stream}
-	if known := a.reading[key]; known != nil {
+func (a *Account) requestsToRead(stream string) []string {
+	if known := a.reading[stream]; known != nil {
 		return known
 	}
 	if a.reading == nil {
-		a.reading = map[[2]string][]string{}
+		a.reading = map[string][]string{}
 	}
 	every := rights.Consumer{Stream: stream, Name: "*"}
-	a.reading[key] = slices.Concat(requestsToInspect(stream), readerRequests(every), responses(domain, every), []string{
+	a.reading[stream] = slices.Concat(requestsToInspect(stream), readerRequests(every), responses(every), []string{
 		api + "STREAM.MSG.GET." + stream, api + "DIRECT.GET." + stream, api + "DIRECT.GET." + stream + ".>", api + "CONSUMER.INFO." + tokens(every),
 		api + "CONSUMER.CREATE." + stream, // it takes the consumer's name from its payload
 	})
-	return a.reading[key]
+	return a.reading[stream]
 }
 
 var allReaderRequests = readerRequests(rights.Consumer{Stream: "*", Name: "*"})
