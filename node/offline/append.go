@@ -24,6 +24,11 @@ func (t *target) contentHash(m *nats.Msg) uint64 {
 	return maphash.Comparable(hashSeed, [3]string{string([]rune(m.Subject)), string(m.Data), id})
 }
 
+func (t *target) storedHash(m *server.StoredMsg) uint64 {
+	header, _ := decodeHeader(m.Header) // there may be none
+	return t.contentHash(&nats.Msg{Subject: m.Subject, Header: header, Data: m.Data})
+}
+
 // claim reports whether the range has a message with that hash. Each stored message is claimed only once.
 func (c *contents) claim(hash uint64) bool {
 	if c.present[hash] == 0 {
@@ -56,8 +61,7 @@ func (i *importer) readContents(c *contents, t *target, after, last uint64) erro
 				return found.err
 			}
 			if m := found.message; m.Sequence > after {
-				header, _ := decodeHeader(m.Header) // there may be none
-				c.present[t.contentHash(&nats.Msg{Subject: m.Subject, Header: header, Data: m.Data})]++
+				c.present[t.storedHash(m)]++
 				after, c.removed, step = m.Sequence, c.removed-1, step+1
 			}
 		}
@@ -78,6 +82,8 @@ func (i *importer) hasForAdd(t *target, line *Line, m *nats.Msg) (bool, error) {
 		return had, err
 	}
 	switch {
+	case t.record.Skipped[line.Sequence] && t.hasValues() && t.refill == nil: // mayRefill has a stricter rule
+		return i.skipIfReplaced(t, m.Subject)
 	case h.copies.claim(t.contentHash(m)):
 		h.foundCopy()
 	case h.copies.removed > 0 && !t.record.Skipped[line.Sequence]:
@@ -86,6 +92,17 @@ func (i *importer) hasForAdd(t *target, line *Line, m *nats.Msg) (bool, error) {
 	default:
 		return false, nil
 	}
+	return true, nil
+}
+
+// skipIfReplaced skips a message that an earlier import has left out, if its subject has got a later value.
+// No earlier line of the export has claimed such a value.
+func (i *importer) skipIfReplaced(t *target, subject string) (bool, error) {
+	last, err := i.get(t.name, server.JSApiMsgGetRequest{LastFor: subject})
+	if last == nil || t.held.copies.present[t.storedHash(last)] == 0 {
+		return false, err
+	}
+	t.superseded++
 	return true, nil
 }
 

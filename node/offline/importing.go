@@ -239,7 +239,7 @@ func (i *importer) settle() (err error) {
 		failed := f.land(ctx)
 		f.target.record.noteOutcome(f.number, f.target.stored > before)
 		if failed != nil && err == nil {
-			err = fmt.Errorf("stream %s, message %d: %w; when the stream responds, import it again: the import resumes after the stored messages, "+
+			err = fmt.Errorf("stream %s, message %d: %w; remove that cause, and import it again: the import resumes after the stored messages, "+
 				"and needs --add if later messages were stored without this one", f.target.name, f.number, failed)
 		}
 	}

@@ -24,7 +24,6 @@ const (
 type refill struct {
 	messages, bytes uint64            // that the stream holds
 	previous        map[string]uint64 // by subject: the contentHash of the export's last message that the stream has got
-	superseded      int
 	// hasCopied is false for a stream that has never had a message, so that its sources begin at their start.
 	hasCopied bool
 }
@@ -77,7 +76,7 @@ func (i *importer) mayRefill(t *target, line *Line, m *nats.Msg) (bool, error) {
 		case err != nil:
 			return false, err
 		case superseded && t.hasValues():
-			t.refill.superseded++
+			t.superseded++
 			return false, nil
 		case superseded:
 			t.lose("they could push out newer messages of their subjects; remove max_msgs_per_subject, and repeat the import")
@@ -105,7 +104,7 @@ func (i *importer) isSuperseded(t *target, m *nats.Msg) (bool, error) {
 	}
 	var sequence uint64
 	if last != nil {
-		if t.contentHash(&nats.Msg{Subject: last.Subject, Data: last.Data}) != t.refill.previous[m.Subject] {
+		if t.storedHash(last) != t.refill.previous[m.Subject] {
 			delete(t.refill.previous, m.Subject) // the client's next value may equal that one
 			return true, nil
 		}

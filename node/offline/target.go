@@ -33,6 +33,7 @@ type target struct {
 	begun     bool    // this import has published here, or has reached the start of an earlier one
 
 	stored, known, copied, kept, missing int
+	superseded                           int                 // skipped, because their subjects have newer values
 	why                                  string              // the first of the missing ones is
 	ids                                  map[uint64]struct{} // hashes of the message IDs that were published
 	totals                               map[string]*big.Int // of a counter's subjects, as acknowledged
@@ -311,8 +312,8 @@ func (t *target) String() string {
 	if t.known > 0 {
 		text += fmt.Sprintf(", %d skipped as duplicates by message ID", t.known)
 	}
-	if t.refill != nil && t.refill.superseded > 0 {
-		text += fmt.Sprintf(", %d skipped because their subjects have newer values", t.refill.superseded)
+	if t.superseded > 0 {
+		text += fmt.Sprintf(", %d skipped because their subjects have newer values", t.superseded)
 	}
 	if t.copied > 0 {
 		text += fmt.Sprintf(", %d will be copied from the stream's sources", t.copied)

@@ -125,6 +125,41 @@ func TestARepeatedImportSkipsNothingInSilence(t *testing.T) {
 	}
 }
 
+// Each seed draws values, of which the bucket refuses the large ones at first.
+func TestAddingRefusedValuesLeavesEachKeyWithItsLastOne(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newClient(t, startCluster(t, 1).nodes[0])
+	for seed := range uint64(20) {
+		random, name := rand.New(rand.NewPCG(seed, 0)), fmt.Sprint("KV_B", seed)
+		config := jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}, MaxMsgSize: 100, MaxMsgsPerSubject: 64}
+		stream := c.create(config)
+		var lines []offline.Line
+		want := map[string]string{}
+		for sequence := range uint64(30) {
+			key, value := fmt.Sprint(name, ".", random.IntN(8)), fmt.Sprint(random.IntN(3))+strings.Repeat("x", 101*random.IntN(2))
+			lines = append(lines, offline.Line{Stream: name, Subject: key, Sequence: sequence + 1, Data: []byte(value)})
+			want[key] = value
+		}
+		export := interruptedExport(lines, len(lines))
+		c.wantError(offline.Import(c.ctx, io.Discard, export, c.nc, offline.Choice{Stream: "*"}), offline.ErrIncomplete, "the first import")
+		config.MaxMsgSize = -1
+		_, err := c.js.UpdateStream(c.ctx, config)
+		must(t, err)
+		for round := range 2 {
+			must(t, offline.Import(c.ctx, io.Discard, export, c.nc, offline.Choice{Stream: "*", Add: true}))
+			for key, value := range want {
+				last, err := stream.GetLastMsgForSubject(c.ctx, key)
+				must(t, err)
+				if string(last.Data) != value {
+					t.Fatalf("seed %d, round %d: %s is %q, want %q", seed, round, key, last.Data, value)
+				}
+			}
+		}
+	}
+}
+
 func TestImportAddsWithoutAccessToItsRecords(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)

@@ -374,7 +374,9 @@ func TestCountersAreImportedAsTotals(t *testing.T) {
 	add(c, "4", "")
 	runToEnd(t, nil, importing...).want(t, exitFailed, "1 messages are missing")
 	total(`{"val":"8"}`)
-	runToEnd(t, nil, append(importing, "--add")...).want(t, exitFailed, "1 messages are missing")
+	if added := runToEnd(t, nil, append(importing, "--add")...); added.code != 0 || !strings.Contains(added.output, "1 skipped because") {
+		t.Errorf("the old total must be skipped, but the exit code is %d:\n%s", added.code, added.output)
+	}
 	total(`{"val":"8"}`)
 }
 
