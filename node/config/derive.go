@@ -86,7 +86,7 @@ func (c *Config) derive() {
 // find returns a stream, or nil. An empty account is valid only if there is one account, so it matches any.
 func (d *derivation) find(account, name string) *derivedStream {
 	for _, s := range d.streams {
-		if s.Stream == name && (s.Account == account || s.Account == "" || account == "") {
+		if s.Stream == name && sameAccount(s.Account, account) {
 			return s
 		}
 	}

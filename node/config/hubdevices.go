@@ -69,7 +69,7 @@ func (c *Config) copiedSubjects(account, stream string) []string {
 	subjects := slices.Clone(c.source.received[stream])
 	for _, site := range c.Sites {
 		for _, collected := range site.Collect {
-			if collected.Into == stream && (site.Account == account || site.Account == "" || account == "") {
+			if collected.Into == stream && sameAccount(site.Account, account) {
 				subjects = append(subjects, collected.Filter...)
 			}
 		}

@@ -47,11 +47,13 @@ func (c *Config) unmatchedFilters(account string, link sitelink.Copy) (all []err
 	return all
 }
 
-// DeclaredStream returns the definition of a stream, or nil. An empty account is valid only if there is one, so it matches any.
+// sameAccount compares the accounts of two tables. An empty account is valid only if there is one, so it matches any.
+func sameAccount(a, b string) bool { return a == b || a == "" || b == "" }
+
+// DeclaredStream returns the definition of a stream, or nil.
 func (c *Config) DeclaredStream(account, name string) *server.StreamConfig {
 	for _, d := range c.definitions {
-		sameAccount := d.Account == account || d.Account == "" || account == ""
-		if d.Stream == name && d.Consumer == "" && sameAccount {
+		if d.Stream == name && d.Consumer == "" && sameAccount(d.Account, account) {
 			stream := &server.StreamConfig{}
 			_ = json.Unmarshal([]byte(d.Config), stream) // the text was made of such a value
 			return stream
