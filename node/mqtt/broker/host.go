@@ -14,11 +14,12 @@ import (
 )
 
 // One call of pump writes to at most so many sockets, or so many bytes. It takes at most so many steps in search of retained
-// messages. The rest waits for the next turn of the loop.
+// messages, and ends at most so many interests. The rest waits for the next turn of the loop.
 const (
 	maxPumpConnections = 512
 	maxPumpBytes       = 4 << 20
 	maxPumpSearch      = 32 * sliceSearch
+	maxPumpInterests   = 512
 )
 
 // host serves the connections of this member.
@@ -282,7 +283,7 @@ func (h *host) actOnResponses() {
 }
 
 func (h *host) hasWork() bool {
-	return len(h.dirty)+len(h.claims) > 0 || !h.outbox.empty() || slices.ContainsFunc(h.responses, func(r response) bool { return h.isDue(&r) })
+	return len(h.dirty)+len(h.claims)+len(h.interest.ending) > 0 || !h.outbox.empty() || slices.ContainsFunc(h.responses, func(r response) bool { return h.isDue(&r) })
 }
 
 // pump sends the output of the dirty connections, and then the requests. A leader on this member may respond to those at once.
@@ -293,6 +294,7 @@ func (h *host) pump() {
 	}
 	h.outbox.forward()
 	h.actOnResponses()
+	h.interest.release(maxPumpInterests)
 	done, bytes, searched := 0, 0, 0
 	for count := min(len(h.dirty), maxPumpConnections); done < count && bytes < maxPumpBytes && searched < maxPumpSearch; done++ {
 		bytes += h.flush(h.dirty[done])

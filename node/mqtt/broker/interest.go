@@ -44,10 +44,16 @@ func (m *matcher) depthMemory() int64 {
 }
 
 // interest tells the Router of each filter once, however many connections have it.
+//
+// The end of an interest takes the NATS server some microseconds, and one connection may leave 20,000 behind. So release ends
+// them in slices. Until then the host hears messages that match no subscription, which harms nobody. The interest of a group
+// ends at once, because it would take messages from the other members.
 type interest struct {
 	router    device.Router
 	admission frontend.Admission
 	users     map[filterKey]int
+	unused    map[string]bool // the patterns without a user to which the router still listens
+	ending    []string        // has each of those, and some that are in use again
 }
 
 func (in *interest) add(key filterKey) {
@@ -55,17 +61,46 @@ func (in *interest) add(key filterKey) {
 		in.users = map[filterKey]int{}
 	}
 	in.users[key]++
-	if in.users[key] == 1 {
+	if in.users[key] > 1 {
+		return
+	}
+	in.admission.ChargeReaders(key.memory())
+	if key.group == "" && in.unused[key.pattern] {
+		delete(in.unused, key.pattern)
+	} else {
 		in.router.Listen(key.pattern, key.group, true)
-		in.admission.ChargeReaders(key.memory())
 	}
 }
 
 func (in *interest) remove(key filterKey) {
 	in.users[key]--
-	if in.users[key] == 0 {
-		delete(in.users, key)
+	if in.users[key] > 0 {
+		return
+	}
+	delete(in.users, key)
+	in.admission.ChargeReaders(-key.memory())
+	if key.group != "" {
 		in.router.Listen(key.pattern, key.group, false)
-		in.admission.ChargeReaders(-key.memory())
+		return
+	}
+	if in.unused == nil {
+		in.unused = map[string]bool{}
+	}
+	in.unused[key.pattern] = true
+	in.ending = append(in.ending, key.pattern)
+}
+
+// release ends at most so many unused interests. It takes the newest first, so that the end of a large connection delays no later UNSUBSCRIBE.
+func (in *interest) release(most int) {
+	rest := max(len(in.ending)-most, 0)
+	for _, pattern := range in.ending[rest:] {
+		if in.unused[pattern] {
+			delete(in.unused, pattern)
+			in.router.Listen(pattern, "", false)
+		}
+	}
+	in.ending = in.ending[:rest]
+	if rest == 0 {
+		in.ending, in.unused = nil, nil
 	}
 }

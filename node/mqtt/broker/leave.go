@@ -321,4 +321,5 @@ func (h *host) retire() {
 	if h.inbox != "" {
 		h.interest.remove(filterKey{pattern: h.inbox + ">"})
 	}
+	h.interest.release(len(h.interest.ending))
 }
