@@ -58,7 +58,9 @@ func (s *Stream) remove(seq uint64, cause losscause.Cause) (work int) {
 		c.gone(r, id, subject)
 	}
 	s.countUnclaimed(r, isLetter, claimed)
-	slices.SortFunc(s.machine.out.Events[firstEvent:], func(a, b Event) int { return compareConsumers(a.Consumer, b.Consumer) })
+	if events := s.machine.out.Events[firstEvent:]; len(events) > 1 {
+		slices.SortFunc(events, func(a, b Event) int { return compareConsumers(a.Consumer, b.Consumer) })
+	}
 	if released {
 		for c := range s.consumers.watching(subject) {
 			c.position.Matches().Remove(id)

@@ -44,6 +44,12 @@ type Record struct {
 // Time returns the message's own timestamp, which is Timestamp plus Slot.
 func (r *Record) Time() int64 { return int64(r.Slot) + r.Timestamp }
 
+// Footprint has the fields of a Record by which a message is counted. A purge decodes only these.
+type Footprint struct {
+	Entry            uint64
+	Content, Subject uint32
+}
+
 // block indexes messages with consecutive sequences. The last block of a stream is open and grows.
 // A full block is sealed: its columns are packed into a page. After that, only its liveness bitmap
 // changes, unless the block is repacked.
@@ -148,10 +154,7 @@ func (b *block) at(i int) Record {
 		return Record{Entry: o.entry[run], Timestamp: o.timestamp[run], Offset: o.offset[i], Content: o.content[i], Subject: o.subject[i], Slot: o.slot[i]}
 	}
 	i = b.row(i)
-	run := i
-	if !b.everyRun {
-		run = int(b.cols[columnRun].get(b.page, i))
-	}
+	run := b.runOf(i)
 	return Record{
 		Entry:     b.cols[columnEntry].get(b.page, run),
 		Timestamp: int64(b.cols[columnStamp].get(b.page, run)),
@@ -160,6 +163,26 @@ func (b *block) at(i int) Record {
 		Subject:   uint32(b.cols[columnSubject].get(b.page, i)),
 		Slot:      uint16(b.cols[columnSlot].get(b.page, i)),
 	}
+}
+
+func (b *block) footprintAt(i int) Footprint {
+	if o := b.rows; o != nil {
+		return Footprint{Entry: o.entry[o.run[i]], Content: o.content[i], Subject: o.subject[i]}
+	}
+	i = b.row(i)
+	return Footprint{
+		Entry:   b.cols[columnEntry].get(b.page, b.runOf(i)),
+		Content: uint32(b.cols[columnContent].get(b.page, i)),
+		Subject: uint32(b.cols[columnSubject].get(b.page, i)),
+	}
+}
+
+// runOf returns the run of a row of a sealed block.
+func (b *block) runOf(row int) int {
+	if b.everyRun {
+		return row
+	}
+	return int(b.cols[columnRun].get(b.page, row))
 }
 
 // runCount returns the number of runs, including those without live messages.

@@ -97,12 +97,12 @@ type Removal struct {
 }
 
 // Remove removes a live message. The caller must call Prune before it changes the index again.
-func (x *Index) Remove(seq uint64) (Record, Removal) {
+func (x *Index) Remove(seq uint64) (Footprint, Removal) {
 	b := x.locate(seq)
 	i := int(seq - b.first)
 	x.touch(b)
 	b.kill(i)
-	return b.at(i), Removal{b, i}
+	return b.footprintAt(i), Removal{b, i}
 }
 
 // Prune drops the block of a removed message if the block has no live message left.

@@ -234,7 +234,7 @@ func (s *Store) Purge(filter string, all bool, before, keep, limit uint64, remov
 		var ok bool
 		switch {
 		case all:
-			seq, ok = s.index.Next(seq)
+			seq, ok = s.first, s.count > 0
 		case known:
 			seq, ok = s.NextOf(seq, id)
 		default:
