@@ -1,17 +1,20 @@
 package offline
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 )
 
-// contents counts the messages in a range of a stream's sequences, by a hash of subject, payload and ID.
+// contents has the sequences of the messages in a range of a stream, by a hash of subject, payload and ID.
 type contents struct {
-	present map[uint64]int
+	present map[uint64][]uint64
 	removed uint64 // sequences without a message
 }
 
@@ -29,21 +32,23 @@ func (t *target) storedHash(m *server.StoredMsg) uint64 {
 	return t.contentHash(&nats.Msg{Subject: m.Subject, Header: header, Data: m.Data})
 }
 
-// claim reports whether the range has a message with that hash. Each stored message is claimed only once.
-func (c *contents) claim(hash uint64) bool {
-	if c.present[hash] == 0 {
-		return false
+// claim returns the sequence of the first message with that hash, or 0. Each stored message is claimed only once.
+func (c *contents) claim(hash uint64) uint64 {
+	sequences := c.present[hash]
+	if len(sequences) == 0 {
+		return 0
 	}
-	if c.present[hash]--; c.present[hash] == 0 {
+	c.present[hash] = sequences[1:]
+	if len(sequences) == 1 {
 		delete(c.present, hash)
 	}
-	return true
+	return sequences[0]
 }
 
 // readContents adds the sequences after one and up to another to c.
 func (i *importer) readContents(c *contents, t *target, after, last uint64) error {
 	if c.present == nil {
-		c.present = map[uint64]int{}
+		c.present = map[uint64][]uint64{}
 	}
 	c.removed += last - after
 	for step := uint64(1); after < last; {
@@ -61,7 +66,8 @@ func (i *importer) readContents(c *contents, t *target, after, last uint64) erro
 				return found.err
 			}
 			if m := found.message; m.Sequence > after {
-				c.present[t.storedHash(m)]++
+				hash := t.storedHash(m)
+				c.present[hash] = append(c.present[hash], m.Sequence)
 				after, c.removed, step = m.Sequence, c.removed-1, step+1
 			}
 		}
@@ -69,40 +75,46 @@ func (i *importer) readContents(c *contents, t *target, after, last uint64) erro
 	return nil
 }
 
+// readUnlisted adds the sequences after one and up to another to the possible copies, except those that the record lists.
+func (i *importer) readUnlisted(t *target, after, last uint64) error {
+	byFirst := func(a, b *block) int { return cmp.Compare(a.First, b.First) }
+	for _, b := range slices.SortedFunc(maps.Values(t.record.Copies), byFirst) {
+		if err := i.readContents(&t.held.copies, t, after, max(after, min(b.First-1, last))); err != nil {
+			return err
+		}
+		after = max(after, b.First+b.Count-1)
+	}
+	return i.readContents(&t.held.copies, t, after, max(after, last))
+}
+
 // hasForAdd is importer.has with Choice.Add. A stream has a message either as the original, which it
 // never lost, or as a copy behind the start of an earlier import.
 func (i *importer) hasForAdd(t *target, line *Line, m *nats.Msg) (bool, error) {
 	h := &t.held
 	if began, ok := t.record.Starts[lineID(line)]; ok && began.Last < h.last {
-		if err := i.readContents(&h.copies, t, max(began.Last, h.position), h.last); err != nil {
-			return false, err
+		if !t.record.complete {
+			if err := i.readUnlisted(t, began.Last, h.last); err != nil {
+				return false, err
+			}
 		}
 		t.begun, h.last, h.time = true, began.Last, began.Time
-	} else if had, err := i.hadOriginal(t, line, m); had || err != nil {
+	}
+	if listed, err := i.findListed(t, line, m); listed || err != nil {
+		return listed, err
+	}
+	if had, err := i.hadOriginal(t, line, m); had || err != nil {
 		return had, err
 	}
-	switch {
-	case t.record.Skipped[line.Sequence] && t.hasValues() && t.refill == nil: // mayRefill has a stricter rule
-		return i.skipIfReplaced(t, m.Subject)
-	case h.copies.claim(t.contentHash(m)):
-		h.foundCopy()
-	case h.copies.removed > 0 && !t.record.Skipped[line.Sequence]:
-		h.copies.removed--
-		h.unsure++
-	default:
+	if sequence := h.copies.claim(t.contentHash(m)); sequence != 0 {
+		t.foundCopy(sequence, m)
+		return true, nil
+	}
+	// A value needs no guess: mayAppend sees whether its subject still lacks it.
+	if h.copies.removed == 0 || t.record.Skipped[line.Sequence] || t.hasValues() {
 		return false, nil
 	}
-	return true, nil
-}
-
-// skipIfReplaced skips a message that an earlier import has left out, if its subject has got a later value.
-// No earlier line of the export has claimed such a value.
-func (i *importer) skipIfReplaced(t *target, subject string) (bool, error) {
-	last, err := i.get(t.name, server.JSApiMsgGetRequest{LastFor: subject})
-	if last == nil || t.held.copies.present[t.storedHash(last)] == 0 {
-		return false, err
-	}
-	t.superseded++
+	h.copies.removed--
+	h.unsure++
 	return true, nil
 }
 
@@ -124,6 +136,7 @@ func (i *importer) hadOriginal(t *target, line *Line, m *nats.Msg) (bool, error)
 		t.lose(fmt.Sprintf("message %d is not in the stream, which has had newer messages: it was removed or lost", line.Sequence))
 	case stored != nil && line.Time != nil && stored.Time.Equal(*line.Time):
 		h.same, h.original = h.same+1, line.Sequence
+		t.noteValue(m.Subject, line.Sequence)
 	default:
 		return false, nil
 	}
@@ -143,7 +156,11 @@ func (i *importer) hadUnnumbered(t *target, line *Line, m *nats.Msg) (bool, erro
 			return false, err
 		}
 	}
-	had := h.unmatched.claim(t.contentHash(m)) || !line.Time.After(h.time)
+	sequence := h.unmatched.claim(t.contentHash(m))
+	if sequence != 0 {
+		t.noteValue(m.Subject, sequence)
+	}
+	had := sequence != 0 || !line.Time.After(h.time)
 	if had {
 		t.lose("the export has no sequence numbers for them, and the stream has had equal or newer messages: cannot determine whether the stream had them")
 	}

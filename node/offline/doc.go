@@ -24,7 +24,8 @@
 //   - A stream becomes sealed or no_ack only when it is complete. Until then its metadata has holdfast.import.
 //   - A repeated import goes on where the last one has stopped, and leaves a stream with other messages alone
 //     (resume.go).
-//   - With Choice.Add, it appends to such a stream (append.go). It first records the stream's last sequence, so that a
-//     repetition can find the earlier copies behind it. It also records refused messages, because they took no
-//     sequence.
+//   - With Choice.Add, it appends to such a stream (append.go).
+//   - It records where it began and which sequences its copies got (record.go, copies.go). A repetition relies on
+//     contents only for the copies that an import could not record, as after a lost connection.
+//   - It appends a value only if the last message of its subject is older (values.go).
 package offline

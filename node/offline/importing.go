@@ -42,10 +42,10 @@ var sessionStreams = []string{"$MQTT_sess", "$MQTT_qos2in", "$MQTT_msgs", "$MQTT
 type Choice struct {
 	Account string // "": the only one that the export has; "$G" is the default one
 	Stream  string // "*": all but sessionStreams
-	// Add puts messages behind those that a stream has from elsewhere.
+	// Add puts messages behind those that a stream has from elsewhere. It skips a value whose subject has a newer one.
 	Add bool
-	// Purged is Add, and also brings back the messages that a stream has removed. It skips a message whose subject
-	// has a newer value, and stops where the stream's limits would discard a message.
+	// Purged is Add, and also brings back the messages that a stream has removed. It stops
+	// where the stream's limits would discard a message.
 	Purged bool
 }
 
@@ -76,7 +76,9 @@ func Import(ctx context.Context, out io.Writer, export Export, nc *nats.Conn, ch
 	if err == nil {
 		err = i.open()
 	}
-	if err := errors.Join(err, i.settle()); err != nil {
+	err = errors.Join(err, i.settle())
+	i.saveRecords(true)
+	if err != nil {
 		return errors.Join(fmt.Errorf("import: %w", err), i.report())
 	}
 	if len(i.order) == 0 {
@@ -98,6 +100,7 @@ type importer struct {
 	order   []*target          // as they came
 	flying  []flight
 	bytes   int // of the messages in flying
+	sent    int // messages since the records were saved
 
 	// connected outlasts ctx, so that an interrupted import learns and records what it has stored.
 	connected context.Context
@@ -108,7 +111,8 @@ type importer struct {
 
 type flight struct {
 	target *target
-	number uint64
+	line   Line
+	index  uint64 // of the line among those of its stream
 	ack    jetstream.PubAckFuture
 }
 
@@ -157,6 +161,7 @@ func (i *importer) open() error {
 }
 
 func (i *importer) publish(t *target, line *Line) error {
+	t.lines++
 	m := nats.NewMsg(cmp.Or(line.Subject, string(line.RawSubject)))
 	m.Data = line.Data
 	var wrong error
@@ -166,7 +171,7 @@ func (i *importer) publish(t *target, line *Line) error {
 	if t.refill != nil && t.refill.hasCopied && t.follows(m) {
 		return i.findCopied(t, line, m)
 	}
-	if !t.takes(m, line.Copied) {
+	if !t.takes(line, m) {
 		return nil
 	}
 	if wrong != nil {
@@ -177,17 +182,19 @@ func (i *importer) publish(t *target, line *Line) error {
 	if there, err := i.has(t, line, m); err != nil {
 		return fmt.Errorf("stream %s: read the stored messages: %w", line.Stream, err)
 	} else if there {
-		t.noteValue(m)
 		return nil
 	}
-	if t.refill != nil {
-		may, err := i.mayRefill(t, line, m)
+	if t.protectsSubjects() && (i.choice.Add || t.held.end > 0) { // a new stream is filled without a request for each message
+		may, err := i.mayAppend(t, line, m)
 		if err != nil {
 			return fmt.Errorf("stream %s, message %d: %w", line.Stream, line.Sequence, err)
 		}
 		if !may {
 			return nil
 		}
+	}
+	if t.refill != nil && !t.mayRefill(line, m) {
+		return nil
 	}
 	i.recordStart(t, line)
 	if t.config.AllowMsgCounter {
@@ -205,10 +212,16 @@ func (i *importer) publish(t *target, line *Line) error {
 	if err != nil {
 		return fmt.Errorf("stream %s, message %d: %w", line.Stream, line.Sequence, err)
 	}
-	i.flying = append(i.flying, flight{t, line.Sequence, ack})
-	if i.bytes += len(line.Header) + len(line.Data); len(i.flying) == importStep || i.bytes >= importBytes {
-		return i.settle()
+	i.flying = append(i.flying, flight{t, *line, t.lines, ack})
+	i.bytes += len(line.Header) + len(line.Data)
+	i.sent++
+	if i.sent < importStep && i.bytes < importBytes {
+		return nil
 	}
+	if err := i.settle(); err != nil {
+		return err
+	}
+	i.saveRecords(false)
 	return nil
 }
 
@@ -237,15 +250,13 @@ func (i *importer) settle() (err error) {
 	for _, f := range i.flying {
 		before := f.target.stored
 		failed := f.land(ctx)
-		f.target.record.noteOutcome(f.number, f.target.stored > before)
+		f.target.record.noteOutcome(f.line.Sequence, f.target.stored > before)
+		if failed != nil { // the stream may have stored it nevertheless
+			f.target.record.complete = false
+		}
 		if failed != nil && err == nil {
 			err = fmt.Errorf("stream %s, message %d: %w; remove that cause, and import it again: the import resumes after the stored messages, "+
-				"and needs --add if later messages were stored without this one", f.target.name, f.number, failed)
-		}
-	}
-	for _, f := range i.flying {
-		if f.target.record.unsaved {
-			i.saveRecord(f.target)
+				"and needs --add if later messages were stored without this one", f.target.name, f.line.Sequence, failed)
 		}
 	}
 	i.flying, i.bytes = nil, 0
@@ -266,6 +277,8 @@ func (f *flight) land(ctx context.Context) error {
 			f.target.known++
 		default:
 			f.target.stored++
+			f.target.record.listCopy(&f.line, f.index, ack.Sequence)
+			f.target.noteValue(f.ack.Msg().Subject, ack.Sequence)
 		}
 		if f.target.config.AllowMsgCounter {
 			f.target.totals[f.ack.Msg().Subject], _ = new(big.Int).SetString(ack.Value, 10)

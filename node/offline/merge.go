@@ -129,10 +129,7 @@ func findMessages(files []*os.File, names []string) ([]*merged, error) {
 				streams = append(streams, s)
 			}
 			if line.Config == nil {
-				at := place{sequence: line.Sequence, from: from, size: uint32(size), file: uint16(number), part: s.parts[number]}
-				if line.Time != nil {
-					at.time = cmp.Or(line.LogTime, line.Time.UnixNano())
-				}
+				at := place{time: line.logTime(), sequence: line.Sequence, from: from, size: uint32(size), file: uint16(number), part: s.parts[number]}
 				if !line.Copied {
 					at.own = 1
 				}

@@ -18,7 +18,7 @@ import (
 // publishes its first message to the stream.
 const (
 	recordBucket = "holdfast_imports"
-	// recordBytes is a limit for the accounts that require one. It holds about 4,000 starts.
+	// recordBytes is a limit for the accounts that require one. It holds the records of about 2,500 streams.
 	recordBytes = 1 << 20
 )
 
@@ -32,6 +32,11 @@ type start struct {
 type record struct {
 	// Starts are keyed by the lineID of each import's first message.
 	Starts map[string]start `json:"starts"`
+	// Copies are keyed by the lineID of each block's first message.
+	Copies map[string]*block `json:"copies,omitempty"`
+	// Complete says that Copies lists every copy. It is false while an import publishes, and stays false if that import
+	// cannot record its end. A repetition then recognises the unlisted copies by their contents, with Skipped and Unsure.
+	Complete bool `json:"complete,omitempty"`
 	// Skipped has the export's sequences of the messages that the stream did not store, although it stored
 	// later ones. They took no sequence there.
 	Skipped map[uint64]bool `json:"skipped,omitempty"`
@@ -39,8 +44,13 @@ type record struct {
 	// The key is the lineID of the message that it published next, whose copy proves nothing about them.
 	Unsure map[string]int `json:"unsure,omitempty"`
 
-	refused []uint64 // since the last stored message
-	unsaved bool
+	refused   []uint64 // since the last stored message
+	unsaved   bool
+	complete  bool   // Copies lists every copy that is not in flight
+	published bool   // by this import
+	growing   *block // has the last copy of this import
+	lastIndex uint64 // of that copy's line
+	leftOut   string // the lineID of the first message whose subject the stream did not capture
 }
 
 // noteOutcome takes the outcome of each publish, in their order.
@@ -51,7 +61,7 @@ func (r *record) noteOutcome(sequence uint64, stored bool) {
 		}
 		return
 	}
-	r.unsaved = r.unsaved || len(r.refused) > 0 || r.Skipped[sequence]
+	r.unsaved = true
 	for _, skipped := range r.refused {
 		r.Skipped[skipped] = true
 	}
@@ -76,7 +86,7 @@ func shortHash(text []byte) string { return fmt.Sprintf("%.16x", sha256.Sum256(t
 
 // loadRecord reads the record of the earlier imports into a stream.
 func (i *importer) loadRecord(t *target) error {
-	t.record = record{Starts: map[string]start{}, Skipped: map[uint64]bool{}, Unsure: map[string]int{}}
+	t.record = record{Starts: map[string]start{}, Skipped: map[uint64]bool{}, Unsure: map[string]int{}, Copies: map[string]*block{}, complete: true}
 	if t.held.last == 0 || i.recordsDenied() {
 		return nil
 	}
@@ -86,6 +96,16 @@ func (i *importer) loadRecord(t *target) error {
 	}
 	if stored != nil && len(stored.Data) > 0 {
 		err = json.Unmarshal(stored.Data, &t.record)
+		t.record.complete = t.record.Complete
+	}
+	t.held.ahead = map[string]block{}
+	for id, b := range t.record.Copies {
+		if b.First+b.Count-1 <= t.held.end {
+			t.held.ahead[id] = *b
+		} else { // the stream was restored to an earlier state
+			delete(t.record.Copies, id)
+			t.record.complete = false
+		}
 	}
 	if err != nil && i.choice.Add { // a plain import finds its place without them
 		return fmt.Errorf("cannot tell which messages earlier imports have stored: read the bucket %s: %w; import again when this user can read it", recordBucket, err)
@@ -114,24 +134,56 @@ func (i *importer) recordStart(t *target, line *Line) {
 	if h := &t.held; h.unsure > 0 {
 		t.record.Unsure[lineID(line)] += h.unsure
 		h.stayUnsure(h.unsure)
-		i.saveRecord(t)
+		i.saveOrWarn(t)
 	}
-	if t.begun {
+	r := &t.record
+	if r.published {
 		return
 	}
-	id := lineID(line)
-	if _, repeated := t.record.Starts[id]; !repeated && len(t.record.Starts) > 0 {
-		fmt.Fprintf(i.out, "warning: stream %s has had an import of other exports; a message that is in both may be stored twice\n", t.name)
+	if !t.begun {
+		id := lineID(line)
+		if _, repeated := r.Starts[id]; !repeated && len(r.Starts) > 0 {
+			fmt.Fprintf(i.out, "warning: stream %s has had an import of other exports; a message that is in both may be stored twice\n", t.name)
+		}
+		r.Starts[id] = start{t.held.last, t.held.time}
+		if r.leftOut != "" { // a repetition begins there if the stream has got more subjects
+			r.Starts[r.leftOut] = r.Starts[id]
+		}
 	}
-	t.begun, t.record.Starts[id] = true, start{t.held.last, t.held.time}
-	i.saveRecord(t)
+	t.begun, r.published, r.Complete = true, true, false
+	i.saveOrWarn(t)
 }
 
-// saveRecord only warns of a failure, because the messages matter more.
-func (i *importer) saveRecord(t *target) {
+// saveRecords saves the records that have changed. No message may be in flight. At the end of the import, a record
+// also says whether it is complete.
+func (i *importer) saveRecords(isEnd bool) {
+	i.sent = 0
+	for _, t := range i.order {
+		r := &t.record
+		if isEnd && r.published {
+			r.Complete, r.unsaved = r.complete, true
+		}
+		if !r.unsaved {
+			continue
+		}
+		if err := i.saveRecord(t); err != nil {
+			return // the saved record is not complete, so a repetition finds the copies by their contents
+		}
+	}
+}
+
+// saveOrWarn only warns of a failure, because the messages matter more.
+func (i *importer) saveOrWarn(t *target) {
+	if err := i.saveRecord(t); err != nil {
+		i.unrecorded = true
+		fmt.Fprintf(i.out, "warning: cannot write to the bucket %s (%v); do not repeat this import with --add, which would store messages twice\n", recordBucket, err)
+	}
+}
+
+func (i *importer) saveRecord(t *target) error {
 	t.record.unsaved = false
 	if i.unrecorded {
-		return
+		return nil
 	}
 	bucket, err := i.js.KeyValue(i.connected, recordBucket)
 	if errors.Is(err, jetstream.ErrBucketNotFound) {
@@ -142,7 +194,5 @@ func (i *importer) saveRecord(t *target) {
 		value, _ := json.Marshal(t.record) // the times came from JSON
 		_, err = bucket.Put(i.connected, t.recordKey(), value)
 	}
-	if i.unrecorded = err != nil; i.unrecorded {
-		fmt.Fprintf(i.out, "warning: cannot write to the bucket %s (%v); do not repeat this import with --add, which would store messages twice\n", recordBucket, err)
-	}
+	return err
 }

@@ -26,14 +26,18 @@ const lookStep = 32
 type held struct {
 	last     uint64    // its last sequence, also if no message is left; 0: it never had one
 	time     time.Time // of that message
+	end      uint64    // like last, but it never goes back
 	position uint64    // the sequence of the message that came last, if nobody else writes to the stream
 	same     int       // messages that are there already
 	gone     int       // that were there, before limits, consumers or clients removed them
 	unsure   int       // since the last copy found; for each of them, a sequence of the stream is empty
 	unknown  int       // were unsure when an import published later messages
 
+	ahead   map[string]block // the record's blocks that the export has not reached yet
+	entered []block          // the rests of those that it has reached; a block lies within another if its file has filled a hole
+
 	// With Choice.Add, last and time go back to the start of an earlier import when its first message comes.
-	copies    contents // behind that start
+	copies    contents // behind that start, and not listed in the record
 	original  uint64   // the last message that is there under its own sequence and date
 	unmatched contents // between original and the first start
 
@@ -43,7 +47,11 @@ type held struct {
 
 // foundCopy counts a message that an earlier import has stored. Imports keep the order, so that one has
 // stored the messages before it too.
-func (h *held) foundCopy() { h.same, h.gone, h.unsure = h.same+1, h.gone+h.unsure, 0 }
+func (t *target) foundCopy(sequence uint64, m *nats.Msg) {
+	h := &t.held
+	h.same, h.gone, h.unsure = h.same+1, h.gone+h.unsure, 0
+	t.noteValue(m.Subject, sequence)
+}
 
 // stayUnsure keeps a later copy from vouching for so many of the unsure messages.
 func (h *held) stayUnsure(count int) {
@@ -72,8 +80,11 @@ func (i *importer) has(t *target, line *Line, m *nats.Msg) (bool, error) {
 			t.begun, t.held.position = true, max(began.Last, t.held.position)
 		}
 	}
-	if t.begun && t.record.Skipped[line.Sequence] {
-		t.lose("an earlier import stored later messages without them; append them with --add")
+	if listed, err := i.findListed(t, line, m); listed || err != nil {
+		return listed, err
+	}
+	if t.begun && (t.record.Skipped[line.Sequence] || t.record.complete && t.held.position < t.held.last) {
+		t.lose("the stream has stored later messages without them; append them with --add")
 		return true, nil
 	}
 	if t.held.position++; t.held.position > t.held.last {
@@ -86,10 +97,12 @@ func (i *importer) has(t *target, line *Line, m *nats.Msg) (bool, error) {
 	switch stored, err := i.look(t, t.held.position); {
 	case err != nil:
 		return false, err
+	case stored == nil && t.hasValues(): // a bucket removes values all the time, so a later copy proves nothing
+		t.lose("cannot determine whether an earlier import had stored these values; import them with --add")
 	case stored == nil:
 		t.held.unsure++
 	case t.matches(stored, m):
-		t.held.foundCopy()
+		t.foundCopy(stored.Sequence, m)
 	default:
 		t.absent = otherMessages
 		t.lose(t.absent)
@@ -102,7 +115,7 @@ func (i *importer) has(t *target, line *Line, m *nats.Msg) (bool, error) {
 func (i *importer) look(t *target, sequence uint64) (*server.StoredMsg, error) {
 	h := &t.held
 	if sequence < h.from || sequence >= h.from+uint64(len(h.seen)) {
-		h.from, h.seen = sequence, make([]seen, min(lookStep, h.last-sequence+1))
+		h.from, h.seen = sequence, make([]seen, min(lookStep, h.end-sequence+1))
 		var asked sync.WaitGroup
 		for n := range h.seen {
 			asked.Go(func() {
@@ -139,8 +152,7 @@ func (i *importer) get(stream string, request server.JSApiMsgGetRequest) (*serve
 
 // matches reports whether a message was stored when this one was published.
 func (t *target) matches(stored *server.StoredMsg, m *nats.Msg) bool {
-	subject := string([]rune(m.Subject)) // the stream tells its own in JSON, which is UTF-8
-	if stored.Subject != subject || !bytes.Equal(stored.Data, m.Data) {
+	if !hasSameBody(stored, m) {
 		return false
 	}
 	if t.config.AllowMsgCounter {
@@ -152,6 +164,11 @@ func (t *target) matches(stored *server.StoredMsg, m *nats.Msg) bool {
 	}
 	delete(fields, header.Ack) // release 0.7 has stored it
 	return maps.EqualFunc(fields, m.Header, slices.Equal[[]string])
+}
+
+func hasSameBody(stored *server.StoredMsg, m *nats.Msg) bool {
+	subject := string([]rune(m.Subject)) // the stream sends its subjects in JSON, which is UTF-8
+	return stored.Subject == subject && bytes.Equal(stored.Data, m.Data)
 }
 
 // compared names the messages that an earlier import may or may not have stored.

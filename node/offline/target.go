@@ -29,8 +29,10 @@ type target struct {
 	held      held
 	created   time.Time
 	record    record
-	refill    *refill // nil without Choice.Purged
-	begun     bool    // this import has published here, or has reached the start of an earlier one
+	refill    *refill           // nil without Choice.Purged
+	lines     uint64            // of the export so far
+	previous  map[string]uint64 // by subject: the stream's sequence of the last line so far that it has
+	begun     bool              // this import has published here, or has reached the start of an earlier one
 
 	stored, known, copied, kept, missing int
 	superseded                           int                 // skipped, because their subjects have newer values
@@ -47,7 +49,7 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 	if t := i.targets[name]; t != nil {
 		return t, nil
 	}
-	t := &target{name: name, ids: map[uint64]struct{}{}, totals: map[string]*big.Int{}}
+	t := &target{name: name, ids: map[uint64]struct{}{}, totals: map[string]*big.Int{}, previous: map[string]uint64{}}
 	s, err := i.js.Stream(i.ctx, name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) && config != nil {
 		if err := i.create(t, config); err != nil {
@@ -62,7 +64,7 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 		t.config, t.consumers = s.CachedInfo().Config, s.CachedInfo().State.Consumers
 		t.held.position = max(t.config.FirstSeq, 1) - 1
 		if state := s.CachedInfo().State; state.LastSeq > t.held.position {
-			t.held.last, t.held.time = state.LastSeq, state.LastTime
+			t.held.last, t.held.end, t.held.time = state.LastSeq, state.LastSeq, state.LastTime
 		}
 		if mark := t.config.Metadata[unfinished]; mark == acking || t.config.NoAck && t.held.last == 0 && config != nil && config.NoAck {
 			if err := i.turnAcksOn(t); err != nil {
@@ -72,7 +74,7 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 			t.final = config
 		}
 		if state := s.CachedInfo().State; i.choice.Purged {
-			t.refill = &refill{messages: state.Msgs, bytes: state.Bytes, previous: map[string]uint64{}, hasCopied: t.held.last > 0}
+			t.refill = &refill{messages: state.Msgs, bytes: state.Bytes, hasCopied: t.held.last > 0}
 		}
 		t.created = s.CachedInfo().Created
 		if err := i.loadRecord(t); err != nil {
@@ -179,9 +181,9 @@ func (t *target) follows(m *nats.Msg) bool {
 }
 
 // takes reports whether a message can be published to the stream as it is, and takes
-// note of one that cannot. copied: it comes again from another stream of the export.
-func (t *target) takes(m *nats.Msg, copied bool) bool {
-	c := &t.config
+// note of one that cannot.
+func (t *target) takes(line *Line, m *nats.Msg) bool {
+	c, copied := &t.config, line.Copied
 	follows := t.follows(m)
 	matches := func(filter string) bool { return server.SubjectsCollide(filter, m.Subject) }
 	switch {
@@ -201,6 +203,9 @@ func (t *target) takes(m *nats.Msg, copied bool) bool {
 		t.lose("the stream retains only messages that a consumer is interested in, and has no consumers; create them, and import it with --stream")
 	case !slices.ContainsFunc(c.Subjects, matches):
 		t.lose(fmt.Sprintf("the stream does not capture the subject %s", m.Subject))
+		if t.record.leftOut == "" {
+			t.record.leftOut = lineID(line)
+		}
 	default:
 		return true
 	}

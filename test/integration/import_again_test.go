@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/node/offline"
@@ -18,13 +19,14 @@ import (
 )
 
 // Each seed draws a stream that has lost its last messages, and a series of imports that are cut short,
-// with and without --add. The export has gaps, repeated payloads, and dates in the past or the future.
+// with and without --add, or lose their connection. The export has gaps, repeated payloads, and dates in the past or the future.
 // In some runs a consumer removes all messages between two imports.
 func TestAnySeriesOfImportsStoresEachMessageOnceAndInOrder(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	c := newClient(t, startCluster(t, 1).nodes[0])
+	n := startCluster(t, 1).nodes[0]
+	c := newClient(t, n)
 	for seed := range uint64(60) {
 		random, name := rand.New(rand.NewPCG(seed, 0)), fmt.Sprint("S", seed)
 		stream := c.create(jetstream.StreamConfig{Name: name, Subjects: []string{name}})
@@ -55,7 +57,12 @@ func TestAnySeriesOfImportsStoresEachMessageOnceAndInOrder(t *testing.T) {
 				count, add = len(lines), round != 4
 			}
 			fmt.Fprintf(&out, "%d lines, --add %t: ", count, add)
-			err := offline.Import(c.ctx, &out, interruptedExport(lines, count), c.nc, offline.Choice{Stream: "*", Add: add})
+			choice, err := offline.Choice{Stream: "*", Add: add}, errInterrupted
+			if count < len(lines) && random.IntN(2) == 0 {
+				c.importAndDisconnect(n, &out, lines[:count], name, choice)
+			} else {
+				err = offline.Import(c.ctx, &out, interruptedExport(lines, count), c.nc, choice)
+			}
 			if err != nil && !errors.Is(err, errInterrupted) && !(consumed && errors.Is(err, offline.ErrIncomplete)) {
 				t.Fatalf("seed %d: %v\n%s", seed, err, &out)
 			}
@@ -109,54 +116,20 @@ func TestARepeatedImportKnowsWhatADrainedStreamHasHad(t *testing.T) {
 	wantStored(true)
 }
 
-// Between two imports, a client's message takes the sequence of the second message, and is removed.
+// An import loses its connection. Then a client's message takes the sequence of the second message, and is removed.
 func TestARepeatedImportSkipsNothingInSilence(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	c := newClient(t, startCluster(t, 1).nodes[0])
+	n := startCluster(t, 1).nodes[0]
+	c := newClient(t, n)
 	stream := c.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	lines := []offline.Line{{Stream: "S", Subject: "s", Sequence: 1}, {Stream: "S", Subject: "s", Sequence: 2}, {Stream: "S", Subject: "s", Sequence: 3, Data: []byte("last")}}
-	c.wantError(offline.Import(c.ctx, io.Discard, interruptedExport(lines, 1), c.nc, offline.Choice{Stream: "*"}), errInterrupted, "the first import")
+	c.importAndDisconnect(n, io.Discard, lines[:1], "s", plainImport)
 	must(t, stream.DeleteMsg(c.ctx, c.mustPublish("s", "other").Sequence))
 	for _, add := range []bool{false, false, true} {
 		err := offline.Import(c.ctx, io.Discard, interruptedExport(lines, 3), c.nc, offline.Choice{Stream: "*", Add: add})
 		c.wantError(err, offline.ErrIncomplete, fmt.Sprint("the import with --add ", add))
-	}
-}
-
-// Each seed draws values, of which the bucket refuses the large ones at first.
-func TestAddingRefusedValuesLeavesEachKeyWithItsLastOne(t *testing.T) {
-	tier.Long(t)
-	requireHoldfast(t)
-	t.Parallel()
-	c := newClient(t, startCluster(t, 1).nodes[0])
-	for seed := range uint64(20) {
-		random, name := rand.New(rand.NewPCG(seed, 0)), fmt.Sprint("KV_B", seed)
-		config := jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}, MaxMsgSize: 100, MaxMsgsPerSubject: 64}
-		stream := c.create(config)
-		var lines []offline.Line
-		want := map[string]string{}
-		for sequence := range uint64(30) {
-			key, value := fmt.Sprint(name, ".", random.IntN(8)), fmt.Sprint(random.IntN(3))+strings.Repeat("x", 101*random.IntN(2))
-			lines = append(lines, offline.Line{Stream: name, Subject: key, Sequence: sequence + 1, Data: []byte(value)})
-			want[key] = value
-		}
-		export := interruptedExport(lines, len(lines))
-		c.wantError(offline.Import(c.ctx, io.Discard, export, c.nc, offline.Choice{Stream: "*"}), offline.ErrIncomplete, "the first import")
-		config.MaxMsgSize = -1
-		_, err := c.js.UpdateStream(c.ctx, config)
-		must(t, err)
-		for round := range 2 {
-			must(t, offline.Import(c.ctx, io.Discard, export, c.nc, offline.Choice{Stream: "*", Add: true}))
-			for key, value := range want {
-				last, err := stream.GetLastMsgForSubject(c.ctx, key)
-				must(t, err)
-				if string(last.Data) != value {
-					t.Fatalf("seed %d, round %d: %s is %q, want %q", seed, round, key, last.Data, value)
-				}
-			}
-		}
 	}
 }
 
@@ -176,6 +149,20 @@ func TestImportAddsWithoutAccessToItsRecords(t *testing.T) {
 }
 
 var errInterrupted = errors.New("interrupted")
+
+// importAndDisconnect loses the connection when the stream of that subject has handled the lines, and before the import has recorded them.
+func (c *client) importAndDisconnect(n *node, out io.Writer, lines []offline.Line, subject string, choice offline.Choice) {
+	nc := n.connect(c.t, nats.NoReconnect())
+	export := func(fn func(*offline.Line) error) error {
+		must(c.t, interruptedExport(lines, len(lines))(fn))
+		// The response to this refused message follows those to the import's messages.
+		_, err := nc.RequestMsg(&nats.Msg{Subject: subject, Header: nats.Header{jetstream.ExpectedLastSeqHeader: {"999999"}}}, callLimit)
+		must(c.t, err)
+		nc.Close()
+		return errInterrupted
+	}
+	c.wantError(offline.Import(c.ctx, out, export, nc, choice), errInterrupted, "the import")
+}
 
 // interruptedExport is an export that fails after so many lines, unless these are all.
 func interruptedExport(lines []offline.Line, count int) offline.Export {
