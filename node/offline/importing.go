@@ -184,7 +184,8 @@ func (i *importer) publish(t *target, line *Line) error {
 	} else if there {
 		return nil
 	}
-	if t.protectsSubjects() && (i.choice.Add || t.held.end > 0) { // a new stream is filled without a request for each message
+	// The guard costs a request for each message. A stream that has never had a message has no value to protect.
+	if t.protectsSubjects() && (t.held.end > 0 || t.refill != nil) {
 		may, err := i.mayAppend(t, line, m)
 		if err != nil {
 			return fmt.Errorf("stream %s, message %d: %w", line.Stream, line.Sequence, err)
