@@ -96,17 +96,15 @@ func eachLine(from io.Reader, fn func(line *Line, offset, size int64) error) err
 }
 
 // lineOptions accept what other tools make of a line, such as names in another case, but no unknown member.
-var lineOptions = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true))
+// The errors of version 1 would cost another scan of each line.
+var lineOptions = jsonv2.JoinOptions(json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false), jsonv2.RejectUnknownMembers(true))
 
 // decodeLine keeps no reference to the text.
 func decodeLine(text []byte) (*Line, error) {
 	if text[0] != '{' {
 		return nil, fmt.Errorf("it begins with %q, but an export has one JSON object per line", text)
 	}
-	var written struct {
-		Line
-		Time *writtenTime `json:"time"`
-	}
+	var written writtenLine
 	if err := jsonv2.Unmarshal(text, &written, lineOptions); err != nil {
 		return nil, err
 	}
@@ -119,6 +117,12 @@ func decodeLine(text []byte) (*Line, error) {
 		return nil, fmt.Errorf("the stream is %q, but its configuration has the name %q; make them the same", line.Stream, line.Config.Name)
 	}
 	return line, nil
+}
+
+// writtenLine is a Line as a file has it.
+type writtenLine struct {
+	Line
+	Time *writtenTime `json:"time"`
 }
 
 // writtenTime is a time as in RFC 3339, or as other tools rewrite it.

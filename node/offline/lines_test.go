@@ -84,7 +84,7 @@ func TestExportsAsPeopleSaveThem(t *testing.T) {
 }
 
 func TestAnErrorNamesTheLineOfTheFile(t *testing.T) {
-	for _, bad := range []string{`{"oops`, `{"stream":"S",`, `{"stream":"S","oops":1}`, `{"stream":"S","time":"noon"}`, `{"stream":"s","config":{"name":"S"}}`, "{}", "[", "}"} {
+	for _, bad := range []string{`{"oops`, `{"stream":"S",`, `{"stream":"S","oops":1}`, `{"stream":"S","time":"noon"}`, `{"stream":"S","data":"?"}`, `{"stream":"s","config":{"name":"S"}}`, "{}", "[", "}"} {
 		for _, got := range readEveryWay(t, strings.ReplaceAll(smallExport, "\n", "\n\n")+bad+"\n"+smallExport) {
 			if !strings.Contains(got, "line 9: not a line of an export") {
 				t.Errorf("%s: %s", bad, got)
