@@ -42,7 +42,7 @@ Each step takes effect with a deploy or a reload.`,
 }
 
 func (t *userTarget) beginPasswordChange(out io.Writer, table *site.UserTable) error {
-	defer ignoreSignals()()
+	defer holdSignals()()
 	err := table.BeginPasswordChange(func(password string) error {
 		if err := t.check(); err != nil {
 			return err

@@ -118,7 +118,7 @@ func (t *userTarget) addUsers(out, progress io.Writer, logins []site.UserLogin, 
 	if err := hashPasswords(progress, logins); err != nil {
 		return err
 	}
-	defer ignoreSignals()()
+	defer holdSignals()()
 	return site.AddUsers(logins, t.files, func() error {
 		if err := t.check(); err != nil {
 			return err

@@ -37,7 +37,7 @@ func TestAnInterruptedUserAddLosesNoPassword(t *testing.T) {
 	must(t, add.Process.Signal(syscall.SIGINT))
 	printed, err := io.ReadAll(output)
 	must(t, err)
-	_ = add.Wait() // a late signal may still end it, after the change
+	check(t, "the end of the command", fmt.Sprint(add.Wait()), "signal: interrupt")
 	saved, err := filepath.Glob(filepath.Join(dir, "clients", "freezer*.password"))
 	must(t, err)
 	check(t, "printed passwords", strings.Count(string(printed), "\nfreezer"), users)
