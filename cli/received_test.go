@@ -161,6 +161,7 @@ func TestCheckNamesTheCollectedSubjectsThatAHubsDevicesDoNotGet(t *testing.T) {
 	expect(t, "init --secure --mqtt --dir "+dir+" n1=127.0.0.1", 0)
 	shared := filepath.Join(dir, site.SharedFile)
 	writeFile(t, shared, contentOf(shared)+"[[stream]]\nname = 'ALL'\nmax_bytes = '1MB'\nmetadata = { 'holdfast.mqtt_subjects' = 'readings.>' }\n")
-	expect(t, "invite north --collect READINGS:ALL:readings.north.>,alarms.north.> --dir "+dir, 0)
-	expect(t, "check -c "+filepath.Join(dir, "n1", site.ConfigFile), 0, `"ALL" receives on "alarms.north.>";`)
+	expect(t, "invite north --collect READINGS:ALL:readings.north.>,alarms.> --dir "+dir, 0)
+	expect(t, "invite south --collect READINGS:ALL:readings.south.>,alarms.> --dir "+dir, 0)
+	expect(t, "check -c "+filepath.Join(dir, "n1", site.ConfigFile), 0, `"ALL" receives on "alarms.>";`)
 }

@@ -74,7 +74,8 @@ func (c *Config) copiedSubjects(account, stream string) []string {
 			}
 		}
 	}
-	return subjects
+	slices.Sort(subjects)
+	return slices.Compact(subjects) // many sites may have one filter
 }
 
 // noteUnlistedSubjects notes the copied subjects that the list of a stream does not cover.
