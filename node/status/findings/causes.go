@@ -45,9 +45,12 @@ func (m *MQTT) nameBusiestTopic(c MQTTClient) string {
 		busiest.Filter, busiest.Percent)
 }
 
-// LoweredLimits says which limits of an account have shrunk, because other data on a RAM disk takes the memory budget.
+// LoweredLimits says which limits of an account have shrunk.
 type LoweredLimits struct {
+	// These have, because other data on a RAM disk takes the memory budget.
 	Retained, Sessions, Queues bool
+	// QueuesByStore says that the store lacks the space for all the bytes that the settings grant to the queues.
+	QueuesByStore bool
 	// Largest holds most of the budget. It may be of another account.
 	Largest holder.Holder
 }
@@ -69,6 +72,16 @@ func (m *MQTT) noteLoweredQueues() string {
 		return ""
 	}
 	return "; " + m.loweredRemedy("the memory for queues, which no setting raises")
+}
+
+// queueRemedy names the likely cause of a long queue before the further remedies.
+func (m *MQTT) queueRemedy(client MQTTClient, remedies string) string {
+	cause := m.nameBusiestTopic(client)
+	if m.lowered.QueuesByStore {
+		cause = "the leader's disk, or the account's max_file, has too little space for longer queues, whatever max_queued_mb allows: " +
+			"free up space on the members' disks, or raise max_file; otherwise "
+	}
+	return cause + remedies + m.noteLoweredQueues()
 }
 
 func (m *MQTT) retainedRemedy(*MQTTLoss) string {

@@ -241,8 +241,7 @@ func (m *MQTT) fillingFinding() Finding {
 		f.Cause = fmt.Sprintf("%s%s are absent, and their queues are more than half full; a full queue loses its oldest messages",
 			clients.title(), m.where())
 	}
-	f.Remedy = m.nameBusiestTopic(longest.MQTTClient) + "start the client, or " + raiseQueueLimits + m.noteLoweredQueues() +
-		m.howToDelete(&longest.MQTTClient)
+	f.Remedy = m.queueRemedy(longest.MQTTClient, "start the client, or "+raiseQueueLimits) + m.howToDelete(&longest.MQTTClient)
 	return f
 }
 

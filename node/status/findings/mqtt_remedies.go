@@ -20,12 +20,10 @@ const raiseQueueLimits = "raise max_queued_messages and max_queued_mb in the tab
 var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 	mqttlog.FullQueue: func(m *MQTT, l *MQTTLoss) string {
 		if _, isBridge := mqttlog.BridgeName(l.Client); isBridge {
-			return m.nameBusiestTopic(l.MQTTClient) +
-				"mend the bridge as `holdfast bridges` says, raise max_queued_mb in the table [mqtt], or give the members more memory" +
-				m.noteLoweredQueues()
+			return m.queueRemedy(l.MQTTClient,
+				"mend the bridge as `holdfast bridges` says, raise max_queued_mb in the table [mqtt], or give the members more memory")
 		}
-		return m.nameBusiestTopic(l.MQTTClient) + "keep the client connected and let it acknowledge faster, or " + raiseQueueLimits +
-			m.noteLoweredQueues() + m.howToDeleteLoser(l)
+		return m.queueRemedy(l.MQTTClient, "keep the client connected and let it acknowledge faster, or "+raiseQueueLimits) + m.howToDeleteLoser(l)
 	},
 	mqttlog.Removed: func(m *MQTT, l *MQTTLoss) string {
 		return "raise the limits of the stream that stores these topics, so that it keeps a message until the client is back, " +

@@ -67,6 +67,18 @@ func TestNoRemedyDeletesTheSessionOfABridge(t *testing.T) {
 	}
 }
 
+func TestQueuesThatAFullDiskHasStoppedBlameTheDisk(t *testing.T) {
+	for _, isDiskFull := range []bool{false, true} {
+		got := NewWatcher("n1", time.Minute).Observe(&Sample{
+			MQTT:    []*MQTT{{Account: "OWN", Losses: []MQTTLoss{{Kind: mqttlog.FullQueue, Messages: 1}}}},
+			Lowered: map[string]LoweredLimits{"OWN": {QueuesByStore: isDiskFull}},
+		}).Findings[0].Remedy
+		if strings.HasPrefix(got, "the leader's disk") != isDiskFull {
+			t.Errorf("the disk is full: %t, but the remedy is: %s", isDiskFull, got)
+		}
+	}
+}
+
 func TestALimitThatARAMDiskHasLoweredBlamesTheOtherData(t *testing.T) {
 	for cause, lowered := range map[mqttlog.Cause]LoweredLimits{
 		mqttlog.RetainedLimit: {Retained: true}, mqttlog.SessionLimit: {Sessions: true}, mqttlog.FullQueue: {Queues: true},

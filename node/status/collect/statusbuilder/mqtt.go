@@ -62,6 +62,8 @@ func (o *Observer) loweredLimits(largest holder.Holder) map[string]findings.Lowe
 			Sessions: o.member.IsLoweredByRAMDisk(r.Account, mqttlog.SessionLimit),
 			Queues:   o.member.IsLoweredByRAMDisk(r.Account, mqttlog.FullQueue),
 			Largest:  largest,
+
+			QueuesByStore: r.Limits.SessionBytes < r.Limits.GrantedBytes,
 		}
 	}
 	return all
