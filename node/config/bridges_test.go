@@ -52,6 +52,7 @@ func TestEachKeyOfAMosquittoBridgeIsAppliedUnusedOrRefused(t *testing.T) {
 	const block = "connection b\naddress 127.0.0.1:1 ::1:1\ntopic # both 1 a/ \"\" # all\nremote_username u\nremote_password hunter2\n"
 	for lines, want := range map[string]string{
 		"topic b":                              "valid mosquitto.conf:6: bridge \"b\": the topic \"b\" has QoS 0, so it keeps nothing",
+		"topic $SYS/broker/uptime out 0":       "valid do not cross; let a client publish",
 		"topic \"\" in 2 here there":           "valid crosses with QoS 1",
 		"threshold 5\nstart_type automatic":    "valid no effect: threshold",
 		"cleansession true":                    "valid keeps nothing for this site",

@@ -39,6 +39,7 @@ func (b *Bridge) parseTopic(at Place, line string, t topicLine) {
 	}
 	isKept := b.queuesQoS0 && t.direction == "out"
 	switch {
+	case strings.HasPrefix(t.local+words[0], "$SYS/"): // addTopic says that no QoS helps
 	case t.qos == 0 && b.cleanLine.IsSet() && t.direction != "in": // the block asks for that loss
 	case t.qos == 0 && b.queuesQoS0 && t.direction == "both":
 		b.remark(Warning, at, "the topic %q has QoS 0, so the far side may keep nothing for it while the line is down; give it QoS 1", words[0])
@@ -75,7 +76,7 @@ func (b *Bridge) addTopic(at Place, filter string, t topicLine) {
 	case local.Group+remote.Group != "":
 		b.remark(Error, at, "a bridge cannot join a shared subscription; remove $share and its name")
 	case strings.HasPrefix(local.Pattern, "$SYS."):
-		b.remark(Note, at, "the topics below $SYS here belong to each node, and do not cross")
+		b.remark(Warning, at, "the topics below $SYS here belong to each node, and do not cross; let a client publish their values on another topic")
 	}
 	if mistake, isFound := natsmap.MistakeInFilter(filter); isFound {
 		b.remark(Warning, at, "%v", mistake)
