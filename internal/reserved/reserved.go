@@ -27,7 +27,7 @@ const (
 // of a backup or restore, or an advisory. The deliver subjects of sources ($JS.S.…) and of
 // mirrors ($JS.M.…) are not commands.
 func Command(subject []byte) bool {
-	rest, ok := bytes.CutPrefix(withoutGateway(subject), []byte(jetStreamPrefix))
+	rest, ok := bytes.CutPrefix(WithoutGateway(subject), []byte(jetStreamPrefix))
 	if !ok {
 		return false
 	}
@@ -50,17 +50,17 @@ func Destination(subject []byte) bool {
 // Reply reports whether a request with this reply subject counts as one without: it is any
 // subject below $JS.
 func Reply(subject []byte) bool {
-	return bytes.HasPrefix(withoutGateway(subject), []byte(jetStreamPrefix))
+	return bytes.HasPrefix(WithoutGateway(subject), []byte(jetStreamPrefix))
 }
 
 // FlowControl reports whether this is a subject for the response to a flow control request.
 // A source or mirror responds to no other.
 func FlowControl(subject []byte) bool {
-	return bytes.HasPrefix(withoutGateway(subject), []byte(flowControlPrefix))
+	return bytes.HasPrefix(WithoutGateway(subject), []byte(flowControlPrefix))
 }
 
-// withoutGateway returns the subject that a message has after it went back through the gateways.
-func withoutGateway(subject []byte) []byte {
+// WithoutGateway returns the subject that a message has after it went back through the gateways.
+func WithoutGateway(subject []byte) []byte {
 	for len(subject) > gatewayBytes && bytes.HasPrefix(subject, []byte(gatewayPrefix)) {
 		subject = subject[gatewayBytes:]
 	}

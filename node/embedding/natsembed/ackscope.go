@@ -16,8 +16,10 @@ import (
 // While the files have such a rule, the node keeps the short form and warns. If a setting or a gateway demands the long
 // form, the node warns of a denial that no longer holds.
 
+const ackPrefix, flowPrefix = "$JS.ACK.", "$JS.FC."
+
 // shortForms has the prefix of each kind of reply subject, and the number of tokens that follow the consumer's name.
-var shortForms = map[string]int{"$JS.ACK.": 5, "$JS.FC.": 1}
+var shortForms = map[string]int{ackPrefix: 5, flowPrefix: 1}
 
 // shortAckRules describe the first permission, export or import that covers only the short form, and the first such denial.
 // Each is "" if there is none.

@@ -21,11 +21,12 @@ const refusalPause = 5 * time.Second
 // inspector checks the reply subject, the schedule and the rollup of each message that a restricted user of one account sends.
 // The server is already routing the message, so the inspector overwrites a refused value. A response then goes to a subject
 // of underscores, and a stream refuses the header as invalid. It also tells the link whether a client may acknowledge the
-// job that its publish names, and shows each message to the throttle and the MQTT port.
+// job that its publish names, and shows each message to the throttle, the ackBorder and the MQTT port.
 type inspector struct {
 	account  string
 	opts     Options
 	throttle *throttle
+	border   *ackBorder // nil without leaf links
 
 	users    atomic.Pointer[restricted]
 	devices  atomic.Pointer[mqttport.Inspector]
@@ -51,6 +52,9 @@ type inspected struct {
 // the cluster has devices or the node a rate limit, or after require.
 func (in *inspector) follow(srv *server.Server, link *bus.Link, users restricted) {
 	in.received.follow(users.table)
+	if in.border != nil {
+		in.border.follow(users.table)
+	}
 	in.users.Store(&users)
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -88,6 +92,9 @@ func (in *inspector) startIfNeeded() {
 	in.started = true
 	natsprivate.Inspect(srv, account, func(from natsprivate.Sender, subject string, reply, header, payload []byte) {
 		in.throttle.pace(from, in.account, subject, len(subject)+len(reply)+len(header)+len(payload))
+		if in.border != nil && in.border.mayLeadOut(subject) {
+			in.checkResponse(from, subject)
+		}
 		if len(reply)+len(header) == 0 {
 			return
 		}
@@ -102,6 +109,9 @@ func (in *inspector) inspect(link *bus.Link, from natsprivate.Sender, m inspecte
 	users, namesJob := in.users.Load(), natsheader.HasAck(m.header)
 	if !namesJob && len(users.byUser)+len(users.byNkey) == 0 {
 		return
+	}
+	if in.border != nil {
+		in.border.watch(from, m.reply, m.header)
 	}
 	u := users.userOf(from.Login())
 	if reply := string(m.reply); !rights.IsOpenReply(reply) && in.admitReply(u, m) {
@@ -123,6 +133,17 @@ func (in *inspector) inspect(link *bus.Link, from natsprivate.Sender, m inspecte
 		link.NameJobSender(from, m.account, m.subject, job, sender)
 	case ownsSchedule:
 		link.NameOwner(from, m.account, m.subject, u.Name)
+	}
+}
+
+// checkResponse is for an ack or a flow control response that may reach another cluster.
+func (in *inspector) checkResponse(from natsprivate.Sender, subject string) {
+	u := in.users.Load().userOf(from.Login())
+	if u == nil {
+		return
+	}
+	if err := in.border.check(from, u, subject); err != nil {
+		in.logRefusal("refused an ack or a flow control response", err)
 	}
 }
 
@@ -171,9 +192,13 @@ func (in *inspector) refuse(subject []byte, filler byte, why error) {
 	for i := range subject {
 		subject[i] = filler
 	}
+	in.logRefusal("refused a subject that a message names", why)
+}
+
+func (in *inspector) logRefusal(text string, why error) {
 	if last := in.loggedAt.Load(); last == nil || time.Since(*last) >= refusalPause {
 		in.loggedAt.Store(new(time.Now()))
-		in.opts.Logger.Warn("refused a subject that a message names", "error", why)
+		in.opts.Logger.Warn(text, "error", why)
 	}
 }
 

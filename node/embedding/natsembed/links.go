@@ -161,7 +161,8 @@ func (ls *Links) prepare(cfg *config.Config) (err error) {
 
 // listen opens the link to an account.
 func (ls *Links) listen(account string, y layout, opts Options) (*accountLink, error) {
-	l := &accountLink{name: account, layout: y, inspector: &inspector{account: account, opts: opts, throttle: ls.throttle}}
+	l := &accountLink{name: account, layout: y}
+	l.inspector = &inspector{account: account, opts: opts, throttle: ls.throttle, border: ls.ways.newAckBorder(account)}
 	options := ls.linkOptions(l, opts)
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

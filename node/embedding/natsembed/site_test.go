@@ -31,6 +31,8 @@ type site struct {
 
 	mu       sync.Mutex
 	arrivals []arrival
+	// plainArrivals counts the messages of the other subscriptions.
+	plainArrivals int
 }
 
 // arrival is a message of a local subscription.
@@ -74,6 +76,8 @@ func startSiteWith(t *testing.T, opts Options, includes ...string) *site {
 			for _, m := range chunk.Messages {
 				if chunk.Local {
 					s.arrivals = append(s.arrivals, arrival{i, links.places[index].name, string(m.Subject), string(m.Reply), string(m.Payload), string(m.Header)})
+				} else {
+					s.plainArrivals++
 				}
 			}
 			links.NoteFence(index, chunk.Fence)

@@ -98,6 +98,8 @@
 //   - The names and counts of the open clients. Connz describes all connections at length, also for a page of a few.
 //   - A sender's counts within one read, and its matched subscriptions. The server adds those counts only after the read, which
 //     may take a slowed sender an hour. No method drops a message that the server is routing.
+//   - The routes and leaf connections among a message's matches, and its subject in transit. A user's ack must not reach the
+//     consumers of a linked cluster. A link's permissions apply to all senders, and a user's to all destinations.
 //   - The queue of a client's writer. Only data makes a slowed sender that has gone respond with a reset, and no method sends any.
 //   - A client's ping timer. A PING would reset the socket of a paused sender that has closed, and no option concerns one client.
 //   - The socket of a link. Loopback TCP costs six system calls for each request.

@@ -41,7 +41,7 @@ func (t Table) Caller(header []byte) *User {
 // that is. It returns nil if the table has no such restricted user.
 func (t Table) Receiver(name, subject string) *User {
 	if name == "" {
-		name = inboxOwner(subject)
+		name = InboxOwner(subject)
 	}
 	return t.restricted(name)
 }
@@ -58,11 +58,11 @@ func ownerOf(config *server.ConsumerConfig) string {
 	if owner := config.Metadata[OwnerKey]; owner != "" {
 		return owner
 	}
-	return inboxOwner(config.DeliverSubject)
+	return InboxOwner(config.DeliverSubject)
 }
 
-// inboxOwner returns the name of the user whose private inbox a subject is, or "".
-func inboxOwner(subject string) string {
+// InboxOwner returns the name of the user whose private inbox a subject is, or "".
+func InboxOwner(subject string) string {
 	rest, private := strings.CutPrefix(subject, PrivateInboxPrefix)
 	name, _, complete := strings.Cut(rest, ".")
 	if !private || !complete {
@@ -118,8 +118,8 @@ func (t Table) checkPullers(c *machine.Consumer) error {
 // chosen a subject to which it subscribes itself. So it counts as a receiver while it may, unless the consumer is protected.
 func (t Table) CheckPush(s *machine.Stream, config *server.ConsumerConfig) error {
 	c, to := Consumer{s.Name(), config.Name}, config.DeliverSubject
-	owner, receiver := t.restricted(ownerOf(config)), t.restricted(inboxOwner(to))
-	if inboxOwner(to) == "" && owner != nil && owner.subscribes(to) && !owner.isProtected(c) {
+	owner, receiver := t.restricted(ownerOf(config)), t.restricted(InboxOwner(to))
+	if InboxOwner(to) == "" && owner != nil && owner.subscribes(to) && !owner.isProtected(c) {
 		receiver = owner
 	}
 	switch {

@@ -30,7 +30,8 @@ type User struct {
 	// Publish has the subjects of the table, and Denied those that stay closed although a wildcard there matches them.
 	Publish, Denied []string
 	Subscribe       []string
-	SharedInbox     bool // the user may subscribe to the inboxes below SharedInboxPrefix
+	Receives        []string // all that the user's permissions allow it to subscribe to, with its inboxes
+	SharedInbox     bool     // the user may subscribe to the inboxes below SharedInboxPrefix
 
 	Consume                   []Consumer
 	Read                      []string // streams
@@ -203,7 +204,7 @@ func (u *User) CheckReply(reply string) error {
 
 // isInbox reports whether the user receives on a subject, and the subject is an inbox by its first character.
 func (u *User) isInbox(subject string) bool {
-	if owner := inboxOwner(subject); owner != "" {
+	if owner := InboxOwner(subject); owner != "" {
 		return owner == u.Name
 	}
 	if u.SharedInbox && strings.HasPrefix(subject, SharedInboxPrefix) {

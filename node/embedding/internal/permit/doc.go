@@ -7,4 +7,5 @@
 //
 // Permissions see subjects and no payloads, so they allow more than a table does. Package rights refuses the rest.
 // It also keeps a reader from the consumers of other users, so permissions name those only where it does not see a request.
+// The permissions for acks cover a consumer's name in every cluster. The embedded server confines those (natsembed/ackborder.go).
 package permit

@@ -169,6 +169,7 @@ func (a *Account) Rights(u *config.User, permissions *server.Permissions) *right
 	return &rights.User{
 		Name: u.Name, Publish: u.Publish, Denied: permissions.Publish.Deny, Subscribe: u.Subscribe, SharedInbox: u.SharedInbox,
 		Consume: ConsumersOf(u), Read: u.Read, ReadBuckets: u.ReadBuckets, WriteBuckets: u.WriteBuckets, Protected: a.protected,
+		Receives: permissions.Subscribe.Allow,
 	}
 }
 
