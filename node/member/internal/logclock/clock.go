@@ -24,6 +24,8 @@ const (
 	// late is the time without a tick after which this process counts as having been paused. A
 	// report that arrives then may have waited for it.
 	late = int64(10 * tick.Interval)
+	// maxTransit is how long a report may have been in flight, as between distant members.
+	maxTransit = int64(time.Second)
 	// maxHeard is the number of a leader's reports that are compared.
 	maxHeard = 4
 )
@@ -134,12 +136,19 @@ func (c *Clock) Receive(from string, body []byte, fromLeader bool) error {
 // It returns false unless a majority of the clocks is known.
 func (c *Clock) median() (int64, bool) {
 	now := c.elapsed()
-	shown := make([]int64, 1, 8)
-	shown[0] = c.wall()
+	own := c.wall()
+	shown := append(make([]int64, 0, 8), own)
 	for _, r := range c.clocks { // the order does not matter, because the values are sorted
-		if now-r.at <= reportLifetime {
-			shown = append(shown, r.offset+now)
+		if now-r.at > reportLifetime {
+			continue
 		}
+		// A report shows too little by its time in flight. If equal clocks looked late, a message would get a date
+		// before its publish, and a consumer that starts "now" would skip it.
+		other := r.offset + now
+		if own-maxTransit < other && other < own {
+			other = own
+		}
+		shown = append(shown, other)
 	}
 	slices.Sort(shown)
 	return shown[(len(shown)-1)/2], len(shown) > len(c.peers.Members)/2

@@ -127,6 +127,30 @@ func TestClockGoesOnUnderAnotherLeader(t *testing.T) {
 	}
 }
 
+// The rule: with equal wall clocks, no message gets a date before its publish, however long the reports are in flight.
+func TestSlowReportsDoNotMakeTheClockLate(t *testing.T) {
+	for seed := range uint64(20) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		m := newMachines(make([]int64, 3+2*(seed%2))...)
+		leader := m.clocks[0]
+		for second := range 60 {
+			for from := 1; from < len(m.clocks); from++ {
+				sent := m.clocks[from].report()
+				sent.Wall -= random.Int64N(int64(500 * time.Millisecond))
+				leader.adopt(fmt.Sprint(from), sent, false)
+			}
+			if second == 0 {
+				leader.begin(0)
+			}
+			m.real += int64(time.Second)
+			leader.correct(true)
+			if late := m.real - leader.Now(); late != 0 {
+				t.Fatalf("seed %d: after %d s, the clock is %v late", seed, second+1, time.Duration(late))
+			}
+		}
+	}
+}
+
 // A log that is a little ahead goes on a little slower, until it agrees with the clocks.
 func TestClockAheadDoesNotStopTime(t *testing.T) {
 	const ahead = int64(8 * time.Second)

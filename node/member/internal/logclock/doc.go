@@ -24,8 +24,9 @@
 //     one. It continues from the newest timestamp, and adds the time in which all members were down,
 //     according to the median of their wall clocks. It does not believe a downtime of a year or more.
 //   - The leader slews the clock by a twentieth of the time that passes, to keep the date at that
-//     median. One wrong clock among three linked members, or two among five, has no effect. Whatever
-//     the wall clocks do, a duration takes between 20/21 and 20/19 of its true length.
+//     median. A report that is less than a second behind counts as agreeing, because it may have been in
+//     flight that long. Beyond that, one wrong clock among three linked members, or two among five, has no
+//     effect. Whatever the wall clocks do, a duration takes between 20/21 and 20/19 of its true length.
 //
 // The clock cannot go back: the leader only adds positive amounts to it, a front end's timestamp
 // is at least one above the last, and the state machine raises a timestamp that is not.
