@@ -177,6 +177,35 @@ func TestARestoredShopGivesItsDevicesOnlyWhatHasNotReachedIt(t *testing.T) {
 	})
 }
 
+func TestADeviceThatHasGotTheSettingOfABackupEndsWithTheNewestOne(t *testing.T) {
+	eachShop(t, func(s *shop) {
+		retain := func(value string) { s.store("commands.limit", "Mqtt-Retain: 1\r\n", value) }
+		retain("-10")
+		s.want("a -10", "a -10")
+		s.site.backUp()
+		retain("-15")
+		s.command("defrost")
+		retain("-18")
+		s.want("a -10 -15 defrost -18", "a -10 -15 defrost -18")
+		s.setDown(true)
+		s.site.restoreBackup(5 * second)
+		filter := packet.Filter{Filter: "commands/#", QoS: 1}
+		panel := s.site.addDevice(&device{id: "panel", version: packet.V311, filter: filter})
+		freezer := s.site.addDevice(&device{id: "freezer", version: packet.V5, persistent: true, filter: filter})
+		want := func(values string) {
+			s.await(func() string {
+				return differs("the panel", panel.payloads(), values) + differs("the freezer", freezer.payloads(), values)
+			})
+		}
+		want("-10")
+		s.setDown(false)
+		want("-10 -18")
+		retain("-20")
+		want("-10 -18 -20")
+		s.want("a -10 -15 defrost -18 -20", "a -10 -15 defrost -18 -20") // the valve has not subscribed again
+	})
+}
+
 func TestARestoredShopGivesItsDevicesOnlyLaterCommandsIfItsHubCannotTell(t *testing.T) {
 	eachShop(t, func(s *shop) {
 		s.site.hosts[0].skew = -3600 * second

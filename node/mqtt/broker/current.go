@@ -163,6 +163,10 @@ func (h *host) followValue(e *machine.MQTTEvent, timestamp int64) {
 	if m == nil {
 		return
 	}
+	if e.Has(mqttlog.Held) {
+		h.followHeldValue(m.subject)
+		return
+	}
 	if !e.Has(mqttlog.Live) {
 		h.followLateCopy(m)
 		return

@@ -49,6 +49,7 @@ type host struct {
 	matcher     matcher
 	order       order
 	current     currentValues
+	corrections corrections
 	barrier     willBarrier
 	store       storeReader
 	copies      liveCopies
