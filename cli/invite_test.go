@@ -128,15 +128,28 @@ func TestARefusedInvitationChangesNothing(t *testing.T) {
 	equal(t, "the invitations", len(sure(os.ReadDir(filepath.Dir(hub.invitation("north"))))), 1)
 }
 
+func TestAFilterOfAnExistingTableStopsNoChangeOfThePassword(t *testing.T) {
+	t.Parallel()
+	for _, filter := range []string{"command.north.>", "commands/north/#"} {
+		hub := newHub(t, 1)
+		hub.replace(hub.shared(), "commands.north.>", filter)
+		password := func() string { return sure(config.PeekHub(hub.invitation("north"))).Hub.Password }
+		before := password()
+		expect(t, "invite north --new-password --dir "+hub.dir, 0)
+		if password() == before {
+			t.Errorf("%s: the password has stayed", filter)
+		}
+		expect(t, "invite north --dir "+hub.dir, 0)
+		expect(t, "invite south --receive COMMANDS:commands.south.> --dir "+hub.dir, 0)
+	}
+}
+
 func TestCheckWarnsOfAFilterThatMatchesNothing(t *testing.T) {
 	t.Parallel()
 	const unmatched = "matches none of its subjects"
 	hub := newHub(t, 1)
 	north, _ := joinHub(t, hub.invitation("north"), "")
-	invitation := contentOf(hub.invitation("north"))
 	writeFile(t, hub.shared(), strings.Replace(contentOf(hub.shared()), `["commands.north.>"]`, `["command.north.>"]`, 1))
-	expect(t, "invite north --dir "+hub.dir, exitFailed, unmatched)
-	equal(t, "the invitation", contentOf(hub.invitation("north")), invitation)
 	expect(t, "check -c "+hub.config(1), 0, `"command.north.>" `+unmatched, "is valid")
 
 	shared := filepath.Join(north, site.SharedFile)

@@ -13,7 +13,7 @@ import (
 )
 
 // A filter that is spelled as in MQTT, or that matches no subject of its stream, copies nothing. A file only gets a warning
-// for it, so that its node still starts. An invitation is refused.
+// for it, so that its node still starts. The invitation of a new site is refused.
 
 // CheckFilters returns an error for each such filter. hub is nil if it runs nats-server, so that its streams are unknown.
 func (s *Site) CheckFilters(hub *Config) error {

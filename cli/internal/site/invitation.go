@@ -39,9 +39,6 @@ func (h *Hub) invitationOf(site *config.Site, password string) (*invitation, err
 		}
 		members = append(members, m)
 	}
-	if err := site.CheckFilters(members[0].Config); err != nil {
-		return nil, err
-	}
 	invitation, err := newInvitation(site, password, h.AuthorityFile)
 	if err != nil {
 		return nil, err

@@ -64,6 +64,14 @@ func (h *Hub) add(site config.Site, path string, first bool) error {
 		text = sitePortTable + text
 	}
 	err = appendAll(h.Tables, text, func() error {
+		member, err := h.Load(h.Configs[0])
+		if err != nil {
+			return err
+		}
+		// Only a new table is refused for its filters. A site that has one must be able to change its password.
+		if err := site.CheckFilters(member.Config); err != nil {
+			return err
+		}
 		invitation, err := h.invitationOf(&site, password)
 		if err != nil {
 			return err
