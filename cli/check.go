@@ -104,7 +104,7 @@ is checked as if it were installed. For a copy of another file, add --in-place-o
 	return cmd
 }
 
-// checkMosquitto needs no node, and reads only the level of a store. The file of the configuration may be "".
+// checkMosquitto needs no node, and reads a store only for an upgrade. The file of the configuration may be "".
 func checkMosquitto(out io.Writer, file string, overrides config.Overrides) error {
 	cfg, err := config.Load(file, overrides, node.Check, config.CheckHostNames)
 	if err != nil {
@@ -114,6 +114,7 @@ func checkMosquitto(out io.Writer, file string, overrides config.Overrides) erro
 	if level, hasData := wal.StoreLevel(cfg.Store); hasData {
 		printWarnings(out, cfg.RaiseWarnings(level))
 	}
+	printUpgradeNotes(out, "", cfg)
 	fmt.Fprintln(out, overrides.Mosquitto, "is valid")
 	return nil
 }
@@ -153,7 +154,14 @@ func compareWithNode(out io.Writer, t checkTarget, cfg *config.Config, allowLoss
 			}
 		}
 	}
+	printUpgradeNotes(out, t.monitor, cfg)
 	return errors.Join(append(failures, t.refusal(refused))...)
+}
+
+func printUpgradeNotes(out io.Writer, monitor string, cfg *config.Config) {
+	for _, note := range node.UpgradeNotes(monitor, cfg) {
+		fmt.Fprintln(out, "note: upgrade to 2.0:", note)
+	}
 }
 
 // refusal returns nil without harms. It advises a reload only if there is a node to reload.

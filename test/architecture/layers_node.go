@@ -4,7 +4,7 @@ package architecture
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
 		"internal/mqtt/bridge", "internal/mqtt/bridge/bridgeconf", "internal/mqtt/bridge/bridgedial",
-		"internal/host/container", "internal/mqtt/mqttlog", "node/mqtt/broker", "node/mqtt/broker/device", "node/process/impact", "internal/sites/fleet", "internal/sites/sitereport", "node/recovery/recorder", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/nats/bus", "node/config", "node/embedding/natsembed", "node/recovery/backup",
+		"internal/host/container", "internal/mqtt/mqttlog", "internal/mqtt/topictree", "node/mqtt/broker", "node/mqtt/broker/device", "node/process/impact", "internal/sites/fleet", "internal/sites/sitereport", "node/recovery/recorder", "internal/host/beacon", "internal/forecast", "internal/host/mounts", "internal/sites/sitelink", "internal/sites/tunnel", "mesh", "mesh/transport", "node/nats/bus", "node/config", "node/embedding/natsembed", "node/recovery/backup",
 		"internal/activity", "node/status/bugreport", "node/status/collect/peerreport", "node/status/collect/statusbuilder", "node/status/collect/workmeter",
 		"node/status/findings", "node/status/monitor", "node/status/monitor/stanz", "node/status/monitorclient", "node/status/nodestatus", "node/process/certs",
 		"node/edits", "internal/host", "node/process/peering", "node/process/reload", "node/serving/definition", "node/jetstream",

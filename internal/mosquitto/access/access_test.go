@@ -92,6 +92,35 @@ func TestADenialAppliesForEachPrefixOfAName(t *testing.T) {
 	}
 }
 
+func TestTheUsersThatLoseATopicThroughAPrefixAreNamed(t *testing.T) {
+	const denial = "pattern deny dev/%u/+/config\n"
+	for acl, want := range map[string]string{
+		denial + "pattern dev/%u/#":                   "[site/pump]",
+		denial + "pattern read dev/#":                 "[site/pump]",
+		denial + "pattern dev/%u/state":               "[]",
+		"pattern deny dev/%u/admin\npattern dev/%u/#": "[]",
+		"pattern deny dev/%c/key\npattern dev/%c/#":   "[]",
+	} {
+		l, _ := listenerWith(acl)
+		l.users = map[string]passwords.Hash{"site/pump": {}, "pump": {}}
+		rules := Rules{Listeners: []*Listener{l, {users: l.users}}}
+		if got := fmt.Sprint(rules.NarrowedUsers()); got != want {
+			t.Errorf("%q narrows %s, want %s", acl, got, want)
+		}
+	}
+}
+
+func TestAUsersOwnLineGivesBackWhatAPrefixDenies(t *testing.T) {
+	const patterns = "pattern deny dev/%u/+/config\npattern dev/%u/#\n"
+	for acl, want := range map[string]bool{patterns: false, patterns + "user site/pump\ntopic dev/site/pump/config": true} {
+		l, _ := listenerWith(acl)
+		grants := l.Grants("site/pump", "c")
+		if grants.Permit(Write, "dev.site.pump.config") != want {
+			t.Errorf("%q: the right to publish is not %t", acl, want)
+		}
+	}
+}
+
 func TestRightsNarrowNothingIfTheListenersOfAUserDisagree(t *testing.T) {
 	strict, _ := listenerWith(sampleACL)
 	rules := Rules{Listeners: []*Listener{strict, {users: map[string]passwords.Hash{"pump": {}}}}}

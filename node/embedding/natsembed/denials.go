@@ -74,8 +74,9 @@ func topicHarms(member, user string, p *server.SubjectPermission) (harms []forec
 		const effect = "%s: the denial %q of nats.include now also denies %q"
 		isVoided := func(allowed string) bool { return server.SubjectMatchesFilter(allowed, meant[0]) }
 		if isVoided(">") || slices.ContainsFunc(p.Allow, isVoided) {
-			harms = append(harms, forecast.NewHarm(forecast.CutsOffClients, effect+", which the user %q is allowed; remove that denial, or pass --allow-loss",
-				member, written, meant, user))
+			harm := forecast.NewHarm(forecast.CutsOffClients, effect+", which the user %q is allowed; remove that denial", member, written, meant, user)
+			harm.Amount = ", or pass --allow-loss" // a stopped node gets only the line, as a note
+			harms = append(harms, harm)
 		} else {
 			harms = append(harms, forecast.NewHarm(forecast.Notice, effect, member, written, meant))
 		}

@@ -20,6 +20,15 @@ func PrintSessions(w io.Writer, monitor, account, clientID string, asJSON bool) 
 	return printPage(w, monitor, "/sessions/one", form, asJSON, func(s nodestatus.Session) string { return s.String() })
 }
 
+// FetchSessions returns the MQTT sessions of all accounts.
+func FetchSessions(monitor string) (sessions []nodestatus.Session, err error) {
+	raw, err := callMonitor(monitor, http.MethodGet, "/sessions", nil)
+	if err == nil && json.Unmarshal(raw, &sessions) != nil {
+		return nil, notAMonitor(monitor, "its response describes no sessions")
+	}
+	return sessions, err
+}
+
 func printPage[T any](w io.Writer, monitor, path string, form url.Values, asJSON bool, text func(T) string) error {
 	raw, err := callMonitor(monitor, http.MethodGet, path, form)
 	if err != nil {
