@@ -97,7 +97,9 @@ func (f *fetcher) collect(o *origin) error {
 		next := offer{origin: o, Found: found, path: path, shared: shared, edited: o.Edited(path)}
 		// The directory has the shared files of every deployment in its history.
 		later := !o.known && !(shared && slices.Contains(f.history.IDs(), o.Record.ID()))
-		needed := !sitepath.IsFile(place) && (source.Missing || o.sources == nil || slices.Contains(markingFiles, name))
+		// A secret is needed even if no setting names it. An old store key still opens the archive's older times.
+		leftOut := site.LeftOut(f.dir, filepath.Join(o.dir, name))
+		needed := !sitepath.IsFile(place) && (source.Missing || o.sources == nil || leftOut || slices.Contains(markingFiles, name))
 		secret := source.Secret || site.IsSecret(name) // a directory that lacks an include has no sources
 		laterSecret := secret && !f.hasReplaced(o, path, hashOf(place))
 		unseen := o.member.Unseen(path, found) && sitepath.IsFile(place) && (next.edited || laterSecret)

@@ -199,3 +199,50 @@ func TestAFetchDoesWithoutADeadLeavingMember(t *testing.T) {
 		w.refused(Options{Fetch: true}, "n3 (n3.test) is unreachable")
 	})
 }
+
+// keepOldKeys deploys keys that no setting names, as after a change of the store key. Git ignores one only by its own line.
+func (w *world) keepOldKeys() (names []string) {
+	names = []string{"previous-store.secret", "key-of-2026"}
+	w.add(".gitignore", "key-of-2026\n")
+	for _, name := range names {
+		w.write("n2/"+name, "the old "+name)
+	}
+	w.must(w.deploy(Options{}))
+	return names
+}
+
+func TestACloneFetchesTheKeysThatNoSettingNames(t *testing.T) {
+	securelyDeployed(t, func(w *world) {
+		w.write("n2/notes.txt", "git has this file")
+		keys := w.keepOldKeys()
+		w.dir = w.copyTo(w.TempDir(), true)
+		w.must(os.Remove(filepath.Join(w.dir, "n2/key-of-2026")))
+		w.must(os.Remove(filepath.Join(w.dir, "n2/notes.txt")))
+		w.must(w.deploy(Options{Fetch: true, From: "n1.test"}))
+		w.must(w.deploy(Options{}))
+		for _, name := range keys {
+			if w.node("n2").content(name) != "the old "+name {
+				t.Errorf("the machine has lost %s:\n%s", name, &w.out)
+			}
+		}
+		if w.node("n2").content("notes.txt") != "" {
+			t.Error("the fetch has undone the deletion of a file that is no secret")
+		}
+	})
+}
+
+func TestOnlyACopyThatHasSeenAKeyRemovesIt(t *testing.T) {
+	securelyDeployed(t, func(w *world) {
+		first, second := w.dir, w.copyTo(w.TempDir(), false)
+		w.keepOldKeys()
+		w.dir = w.copyTo(second, true) // a pull brings the history, but no keys
+		w.refused(Options{}, "has a previous-store.secret that this copy of the directory has not seen")
+
+		w.dir = first
+		w.must(os.Remove(filepath.Join(w.dir, "n2/previous-store.secret")))
+		w.must(w.deploy(Options{}))
+		if w.node("n2").content("previous-store.secret") != "" {
+			t.Error("the machine still has the key")
+		}
+	})
+}

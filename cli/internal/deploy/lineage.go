@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"holdfast/cli/internal/deploy/plan"
+	"holdfast/cli/internal/site"
 	"holdfast/internal/host/shell"
 )
 
@@ -108,12 +109,14 @@ func (d *directory) checkSecrets(changes []*plan.Change, overwrite bool) error {
 		for _, path := range slices.Sorted(maps.Keys(c.Machine.Record.Files)) {
 			name, found := strings.TrimPrefix(path, plan.ConfigDirectory), c.Machine.Files[path]
 			_, has := c.Member.Files[path]
+			replacesSecret := has && d.secrets[name]
+			removesSecret := slices.Contains(c.Remove, path) && site.LeftOut(d.site.Dir, filepath.Join(d.site.Dir, c.Member.Name, name))
 			switch {
 			case found.Hash == "":
 			case slices.Contains(c.Member.Missing, path):
 				return fmt.Errorf("%s needs %s, which this directory lacks, and nothing was changed; --fetch copies it from the machines", c.Member, name)
-			case has && d.secrets[name] && !overwrite && !c.Machine.Edited(path) && c.Member.Unseen(path, found):
-				return fmt.Errorf("%s has a %s that this copy of the directory has not seen, and nothing was changed; --fetch copies it into the directory, and --overwrite replaces it", c.Member, name)
+			case (replacesSecret || removesSecret) && !overwrite && !c.Machine.Edited(path) && c.Member.Unseen(path, found):
+				return fmt.Errorf("%s has a %s that this copy of the directory has not seen, and nothing was changed; --fetch copies it into the directory, and --overwrite discards it", c.Member, name)
 			}
 		}
 	}

@@ -36,6 +36,13 @@ var secretPatterns = func() (patterns []string) {
 // that of a member. A configuration may name further secrets; see [Source].
 func IsSecret(name string) bool { return matchesAny(secretPatterns, name) }
 
+// LeftOut reports whether a clone of a site's directory lacks the file at a path: it has the usual name of a secret, or
+// the .gitignore of the site or of the file's own directory names it. The file need not exist.
+func LeftOut(siteDir, path string) bool {
+	ofSite := slices.Concat(secretPatterns, ignoredIn(siteDir))
+	return matchesAny(ofSite, nameIn(siteDir, path)) || matchesAny(ignoredIn(filepath.Dir(path)), filepath.Base(path))
+}
+
 // matchesAny knows the simple forms of a .gitignore. A pattern with a slash starts at the directory of that file.
 func matchesAny(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
