@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -14,11 +15,11 @@ import (
 )
 
 // keyFlags adds --key-file and --config to a command. The function that it returns reads the keys of
-// the store from the first of them that is given.
+// the store from the first of them that is given. It reads them only once, because the file may be a pipe.
 func keyFlags(cmd *cobra.Command) func() (wal.Keys, error) {
 	keyFile := cmd.Flags().String("key-file", "", "the `FILE` with the key of an encrypted store, in place of the configuration's keys")
 	file := configFlag(cmd, "")
-	return func() (keys wal.Keys, err error) {
+	return sync.OnceValues(func() (keys wal.Keys, err error) {
 		if *keyFile != "" || file() == "" {
 			return keysIn(*keyFile)
 		}
@@ -27,7 +28,7 @@ func keyFlags(cmd *cobra.Command) func() (wal.Keys, error) {
 			return keys, err
 		}
 		return node.StoreKeys(cfg)
-	}
+	})
 }
 
 // keysIn reads the value of --key-file, which may be empty.

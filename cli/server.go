@@ -2,9 +2,13 @@ package cli
 
 import (
 	"cmp"
+	"crypto/tls"
+	"fmt"
 	"os"
+	"sync"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 	"github.com/spf13/cobra"
 
 	"holdfast/node"
@@ -58,17 +62,46 @@ type login struct {
 func (l *login) connect(cmd *cobra.Command, url string, options ...nats.Option) (*nats.Conn, error) {
 	options = append(options, nats.Name(cmd.CommandPath()))
 	if l.credentials != "" {
-		options = append(options, nats.UserCredentials(l.credentials))
+		read := fileReader(l.credentials)
+		token := func() (string, error) {
+			text, err := read()
+			if err != nil {
+				return "", err
+			}
+			return nkeys.ParseDecoratedJWT(text)
+		}
+		options = append(options, nats.UserJWT(token, func(nonce []byte) ([]byte, error) {
+			pair, err := seedIn(read)
+			if err != nil {
+				return nil, err
+			}
+			return pair.Sign(nonce)
+		}))
 	}
 	if l.nkey != "" {
-		option, err := nats.NkeyOptionFromSeed(l.nkey)
+		pair, err := seedIn(fileReader(l.nkey))
 		if err != nil {
 			return nil, err
 		}
-		options = append(options, option)
+		public, err := pair.PublicKey()
+		if err != nil || !nkeys.IsValidPublicUserKey(public) {
+			return nil, fmt.Errorf("%s is not the seed of a user", l.nkey)
+		}
+		options = append(options, nats.Nkey(public, pair.Sign))
 	}
 	if l.certificate != "" || l.key != "" {
-		options = append(options, nats.ClientCert(l.certificate, l.key))
+		readCertificate, readKey := fileReader(l.certificate), fileReader(l.key)
+		options = append(options, nats.ClientTLSConfig(func() (pair tls.Certificate, err error) {
+			certificate, noCertificate := readCertificate()
+			key, noKey := readKey()
+			if err = cmp.Or(noCertificate, noKey); err == nil {
+				pair, err = tls.X509KeyPair(certificate, key)
+			}
+			if err != nil {
+				return pair, fmt.Errorf("the client certificate: %w", err)
+			}
+			return pair, nil
+		}, nil))
 	}
 	if l.authority != "" {
 		options = append(options, nats.RootCAs(l.authority))
@@ -77,4 +110,22 @@ func (l *login) connect(cmd *cobra.Command, url string, options ...nats.Option) 
 		options = append(options, nats.TLSHandshakeFirst())
 	}
 	return nats.Connect(url, options...)
+}
+
+// fileReader returns a function that reads a file, as the NATS client does several times. It reads a pipe only once.
+// It reads a regular file each time, so that a reconnection uses a renewed login.
+func fileReader(path string) func() ([]byte, error) {
+	read := func() ([]byte, error) { return os.ReadFile(path) }
+	if info, err := os.Stat(path); err != nil || info.Mode().IsRegular() {
+		return read
+	}
+	return sync.OnceValues(read)
+}
+
+func seedIn(read func() ([]byte, error)) (nkeys.KeyPair, error) {
+	text, err := read()
+	if err != nil {
+		return nil, err
+	}
+	return nkeys.ParseDecoratedNKey(text)
 }

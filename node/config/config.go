@@ -281,6 +281,7 @@ func (c *Config) Notes() []Problem { return c.source.notes }
 func (c *Config) ForOtherMachine() bool { return c.source.overrides.OtherMachine }
 
 func (c *Config) override(o Overrides) {
+	c.source.pipedKey = keyOfPipe(o.StoreKeyFile)
 	if o.NoMQTTListen {
 		c.MQTT.Listen = ""
 	}

@@ -53,7 +53,8 @@ type source struct {
 	unchecked  []string        // the keys of leaveUnchecked
 	retiredOn  []string        // see Config.SetsRetired
 	overrides  Overrides
-	runsAs     string // the name of the node that reads its file again; empty at a start
+	pipedKey   func() ([]byte, error) // reads the pipe of --key-file once; nil without such a pipe
+	runsAs     string                 // the name of the node that reads its file again; empty at a start
 	lines      keyLines
 	flags      map[string]string // keys that a flag set, and its name
 	shape      Errors            // found while decoding
