@@ -164,8 +164,8 @@ const unusedPrefix = "unused-"
 // describeUnused warns of writes that only an archive has.
 func (o *Observer) describeUnused(s *nodestatus.Status, target string, found archive.Status, foundings []protocol.Founding) {
 	if date, shows := o.archives.notices.noteUnused(target, found, foundings); shows {
-		nodestatus.AddWarnings(s, health.UnusedArchive, fmt.Sprintf("archive.%s has writes up to %s that a cluster of this name has made, and that this cluster lacks; "+
-			"`holdfast restore --archive %[3]s --list` shows their chain; if `--check --chain CHAIN` names a corrupt object, the cluster may have "+
+		nodestatus.AddWarnings(s, health.UnusedArchive, fmt.Sprintf("archive.%s has writes up to %s that a cluster of this name has made, and that this cluster lacks"+
+			afterDrill+"; `holdfast restore --archive %[3]s --list` shows their chain; if `--check --chain CHAIN` names a corrupt object, the cluster may have "+
 			"fallen back to the time before it, and you must first put an intact copy of it back; to go back to those writes, stop all nodes, move their stores away, and run "+
 			"`holdfast restore --archive %[3]s --chain CHAIN` on one member; for an encrypted archive.url, whose key is not on the members, run "+
 			"`holdfast deploy --restore --chain CHAIN` in the site's directory instead; this warning ends when the cluster has served for a day",

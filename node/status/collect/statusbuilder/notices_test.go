@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/node/config"
 	"holdfast/node/recovery/archive"
+	"holdfast/node/status/nodestatus"
 	"holdfast/protocol"
 )
 
@@ -118,5 +120,15 @@ func TestWritesThatARestoreHasLeftNeverShow(t *testing.T) {
 		if _, shows := n.noteUnused(ownTarget, step.found, foundings[:i+1]); shows != step.shows {
 			t.Errorf("after founding %d, shows is %t", i+1, shows)
 		}
+	}
+}
+
+func TestTheWarningOfUnusedWritesAllowsForADrillBeforeItsRemedy(t *testing.T) {
+	o := &Observer{config: &config.Config{Archive: &config.Archive{Dir: "archive"}}, archives: archiveWatch{notices: newNotices("")}}
+	var s nodestatus.Status
+	o.describeUnused(&s, ownTarget, archive.Status{Unused: 100, LeftInEpoch: 2}, nil)
+	before, _, _ := strings.Cut(strings.Join(s.Warnings, ""), "holdfast restore")
+	if !strings.Contains(before, "if you have undone a restore drill") {
+		t.Errorf("the warnings are %q", s.Warnings)
 	}
 }

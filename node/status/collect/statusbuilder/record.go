@@ -119,10 +119,12 @@ func (n *notices) shownMissing(foundings []protocol.Founding) (subjects []string
 	return subjects
 }
 
+// afterDrill belongs into each warning that an undone drill raises, because the remedy would bring the drill back.
+const afterDrill = "; if you have undone a restore drill, only its writes are missing, so do nothing"
+
 func missingWarning(loss record.Loss) string {
 	const remedy = "; to get it back, stop all nodes, move their new stores away, and put those files back or restore a backup" +
 		"; if a single node then refuses those files as older, run `holdfast found --older`"
-	const afterDrill = "; if you have undone a restore drill, only its writes are missing, so do nothing"
 	switch {
 	case loss == record.Loss{}:
 		return "the cluster lacks data that another member has served, whose status says where that data was"
