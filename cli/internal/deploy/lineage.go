@@ -16,6 +16,11 @@ import (
 	"holdfast/internal/host/shell"
 )
 
+// managedByHand follows the name of a machine that is in use, and that deploy has never changed.
+const managedByHand = "is managed by hand; to take it over with its users, keys and settings, copy its /etc/holdfast into a subdirectory " +
+	"of an empty directory, do the same for the other members, and run `holdfast deploy` there; " +
+	"a single node first needs a secret and a member list, as docs/operate/deploy.md says"
+
 // describeOutdated returns a line if a machine has a deployment that the directory does not list, or "". That may be the
 // cause of any other objection.
 func (d *directory) describeOutdated(machines []*plan.Machine) string {
@@ -32,13 +37,13 @@ func (d *directory) describeOutdated(machines []*plan.Machine) string {
 func (d *directory) checkLineage(p *plan.Plan, options Options) error {
 	marks := marksOfDirectory(d.site.Dir, d.history)
 	var unknown, ours []*plan.Change
-	var foreign *plan.Member
+	var foreign *plan.Change
 	for _, c := range p.Changes {
 		known := d.history.Knows(c.Member, c.Machine)
 		// A machine without a record may have been set up by hand, for another site.
 		proven := known && len(c.Machine.Record.Files) > 0
 		if !proven && marks.Foreign(marksOfMachine(c.Machine)) {
-			known, foreign = false, cmp.Or(foreign, c.Member)
+			known, foreign = false, cmp.Or(foreign, c)
 		}
 		if known {
 			ours = append(ours, c)
@@ -49,10 +54,12 @@ func (d *directory) checkLineage(p *plan.Plan, options Options) error {
 	fmt.Fprint(options.Out, describeUnknown(unknown))
 	switch {
 	case options.TakeOver: // it covers the unknown deployments, but no keys or edits on the other machines
+	case foreign != nil && foreign.Machine.ManagedByHand():
+		return fmt.Errorf("%s %s\nnothing was changed; --take-over replaces its users, keys and settings with those of this directory", foreign.Member, managedByHand)
 	case foreign != nil:
 		return fmt.Errorf("%s belongs to a site that was set up from another directory, and nothing was changed\n"+
 			"if that directory is lost, rebuild it: holdfast deploy --dir NEW --fetch --from %s\n"+
-			"--take-over replaces that site's users, keys and settings with those of this directory", foreign, shell.Quote(foreign.Destination))
+			"--take-over replaces that site's users, keys and settings with those of this directory", foreign.Member, shell.Quote(foreign.Member.Destination))
 	case len(unknown) > 0:
 		return errors.New("this directory is outdated, and nothing was changed; get the newer one, or --fetch brings this one up to date; --take-over undoes the later deployments")
 	default:
@@ -74,6 +81,10 @@ func (d *directory) checkLineage(p *plan.Plan, options Options) error {
 func describeUnknown(changes []*plan.Change) string {
 	var b strings.Builder
 	for _, c := range changes {
+		if c.Machine.ManagedByHand() {
+			fmt.Fprintf(&b, "%s has a configuration that deploy has not written\n", c.Member)
+			continue
+		}
 		fmt.Fprintf(&b, "%s has a deployment that this directory does not know: %s\n", c.Member, cmp.Or(c.Machine.Record.ID(), "one without an ID"))
 	}
 	if lines := (&plan.Plan{Changes: changes}).Differences(); len(lines) > 0 {

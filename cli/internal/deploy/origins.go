@@ -202,6 +202,8 @@ func (s *search) admit(name string, m *plan.Machine) error {
 	_, isLocal := s.local[name]
 	deployed := len(m.Record.Files) > 0
 	switch {
+	case m.ManagedByHand() && (!isLocal || s.marks.Foreign(marks)):
+		return errors.New("it " + managedByHand)
 	case name == "" || (!deployed && !isLocal):
 		return errors.New("it has no deployment")
 	case m.Config != nil && !m.Files[plan.ConfigFile].Default && (m.Config.Name != name || m.Config.Cluster != cmp.Or(s.cluster, m.Config.Cluster)):

@@ -115,6 +115,11 @@ func (m *Machine) Edited(path string) bool {
 	return exists && !found.Default && !m.Record.knows(path, found.Hash)
 }
 
+// ManagedByHand reports whether a machine runs a node or has a configuration, although deploy has put no file on it.
+func (m *Machine) ManagedByHand() bool {
+	return len(m.Record.Files) == 0 && (m.Running || m.Edited(ConfigFile))
+}
+
 // Marks tell a site from another with the same names and addresses.
 type Marks struct {
 	Deployments []string // IDs
