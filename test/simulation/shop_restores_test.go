@@ -198,11 +198,12 @@ func TestADeviceThatHasGotTheSettingOfABackupEndsWithTheNewestOne(t *testing.T) 
 			})
 		}
 		want("-10")
+		s.store("commands.valve", "Mqtt-Retain: 1\r\n", "open") // it is new, so it goes live, and only once
 		s.setDown(false)
-		want("-10 -18")
+		want("-10 open -18")
 		retain("-20")
-		want("-10 -18 -20")
-		s.want("a -10 -15 defrost -18 -20", "a -10 -15 defrost -18 -20") // the valve has not subscribed again
+		want("-10 open -18 -20")
+		s.want("a -10 -15 defrost -18 open -20", "a -10 -15 defrost -18 open -20") // the valve has not subscribed again
 	})
 }
 

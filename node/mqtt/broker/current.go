@@ -164,7 +164,7 @@ func (h *host) followValue(e *machine.MQTTEvent, timestamp int64) {
 		return
 	}
 	if e.Has(mqttlog.Held) {
-		h.followHeldValue(m.subject)
+		h.followHeldValue(m)
 		return
 	}
 	if !e.Has(mqttlog.Live) {

@@ -5,37 +5,41 @@ import (
 	"slices"
 )
 
-// The rule: a subscription that has got the retained values of a restored site ends with the current ones.
+// The rule: a connection that has got the retained values of a restored site ends with the current ones. It learns of no removal.
 //
 // Such a site begins with the values of its backup, and its mirrors then replace them with messages that no client gets
 // (mqttlog.Held). A device that has subscribed in between would keep a setting that is older than the one it had. So it gets another
-// replay, of the values since the first such change. That replay waits for a pause of the mirrors, so that it has only the newest
+// replay, of the changed values. That replay waits for a pause of the mirrors, so that it has only the newest
 // value of each topic.
 
 // corrections are the replays that wait for such a pause.
 type corrections struct {
 	subscriptions map[*subscription]bool
-	from          uint64 // the lowest sequence among the new retained messages
+	first, last   uint64 // the sequences of the held values among the retained messages
 	hasGrown      bool   // since the last second
 }
 
 // followHeldValue follows a retained message that has been stored without going live.
-func (h *host) followHeldValue(subject string) {
-	stored, exists := h.registry().RetainedAt(subject)
+func (h *host) followHeldValue(m *message) {
+	registry := h.registry()
+	stored, exists := registry.RetainedAt(m.subject)
 	if !exists {
 		return
 	}
+	if current, _ := h.Machine.StreamOf(registry.RetainedStream).Message(stored.Seq); current.Location.Offset != m.location.Offset {
+		return // a later message of this entry has replaced it
+	}
 	c := &h.corrections
-	for _, list := range h.matcher.filters.Match(nil, subject) {
+	for _, list := range h.matcher.filters.Match(nil, m.subject) {
 		for _, sub := range *list {
-			if sub.replay == 0 { // it is from the session, and has got no value of the backup
+			if sub.replay == 0 { // it is from the session, so this connection has got no value of the backup
 				continue
 			}
 			if c.subscriptions == nil {
-				*c = corrections{subscriptions: map[*subscription]bool{}, from: stored.Seq}
+				*c = corrections{subscriptions: map[*subscription]bool{}, first: stored.Seq}
 			}
 			c.subscriptions[sub] = true
-			c.from = min(c.from, stored.Seq)
+			c.last = stored.Seq
 			c.hasGrown = true
 		}
 	}
@@ -60,7 +64,7 @@ func (h *host) tickCorrections() {
 		r := &replay{options: sub.Subscription, started: true}
 		r.options.QoS = 0 // only the machine can give a durable session a higher one
 		r.cursor = h.retainedSoFar(sub.conn, &r.options)
-		r.cursor.Next = min(due.from, r.cursor.End)
+		r.cursor.Next, r.cursor.End = due.first, due.last+1 // later values have gone live
 		h.queueReplay(sub.conn, r, sub.conn.lastQueued())
 		h.markDirty(sub.conn)
 	}
