@@ -63,7 +63,7 @@ func (o *Observer) loweredLimits(largest holder.Holder) map[string]findings.Lowe
 			Queues:   o.member.IsLoweredByRAMDisk(r.Account, mqttlog.FullQueue),
 			Largest:  largest,
 
-			QueuesByStore: r.Limits.SessionBytes < r.Limits.GrantedBytes,
+			QueuesByStore: r.Limits.SessionBytes < r.Limits.GrantedBytes && r.QueuedBytes() >= r.Limits.SessionBytes/2,
 		}
 	}
 	return all
