@@ -295,7 +295,8 @@ func (h *host) pump() {
 	}
 	h.outbox.forward()
 	h.actOnResponses()
-	h.interest.release(maxPumpInterests)
+	// The memory budget does not count the unused interests, so no more wait than one connection can leave.
+	h.interest.release(max(maxPumpInterests, len(h.interest.ending)-maxSubscriptions))
 	done, bytes, searched := 0, 0, 0
 	for count := min(len(h.dirty), maxPumpConnections); done < count && bytes < maxPumpBytes && searched < maxPumpSearch; done++ {
 		bytes += h.flush(h.dirty[done])

@@ -70,6 +70,19 @@ func TestInterestsEndInSlicesAndNeverTooEarly(t *testing.T) {
 	}
 }
 
+func TestTheUnusedInterestsAreBounded(t *testing.T) {
+	r := newRig(t)
+	clients := []*client{r.connect("a", nil), r.connect("b", nil)}
+	for i, c := range clients {
+		c.send(subscribePacket(0, numberedFilters(i*maxSubscriptions, maxSubscriptions)...))
+	}
+	for _, c := range clients {
+		c.hangUp()
+	}
+	r.broker.Pump()
+	expect(t, "the interests after one turn", len(r.listens), maxSubscriptions)
+}
+
 func TestARetiredBrokerLeavesNoInterest(t *testing.T) {
 	r := newRig(t)
 	r.connect("panel", nil).send(subscribePacket(0, numberedFilters(0, 3*maxPumpInterests)...))
