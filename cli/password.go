@@ -36,13 +36,12 @@ Each step takes effect with a deploy or a reload.`,
 		if *finish {
 			return target.finishPasswordChange(cmd.OutOrStdout(), table)
 		}
-		return target.beginPasswordChange(cmd.OutOrStdout(), table)
+		return holdingSignals(func() error { return target.beginPasswordChange(cmd.OutOrStdout(), table) })
 	}
 	return cmd
 }
 
 func (t *userTarget) beginPasswordChange(out io.Writer, table *site.UserTable) error {
-	defer holdSignals()()
 	err := table.BeginPasswordChange(func(password string) error {
 		if err := t.check(); err != nil {
 			return err

@@ -9,20 +9,20 @@ import (
 	"syscall"
 )
 
-// holdSignals lets a change of passwords run to its end, or undo itself, until the caller calls the result.
-// A process that ended halfway would leave hashes whose passwords nobody has. A held signal then ends the process, so that
-// a shell's loop stops too.
-func holdSignals() (release func()) {
+// holdingSignals lets a change of passwords run to its end, or undo itself. A process that ended halfway would leave hashes whose
+// passwords nobody has. After a success, a held signal ends the process, so that a shell's loop stops too. An error says more
+// than the signal.
+func holdingSignals(change func() error) error {
 	held, brokenPipe := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	signal.Notify(held, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
-	signal.Notify(brokenPipe, syscall.SIGPIPE) // the write fails instead, with an error that says more
-	return func() {
-		signal.Stop(brokenPipe)
-		signal.Stop(held)
-		if len(held) > 0 {
-			raise((<-held).(syscall.Signal))
-		}
+	signal.Notify(brokenPipe, syscall.SIGPIPE) // the write fails instead
+	err := change()
+	signal.Stop(brokenPipe)
+	signal.Stop(held)
+	if err == nil && len(held) > 0 {
+		raise((<-held).(syscall.Signal))
 	}
+	return err
 }
 
 // raise sends a signal to this thread, so that it takes effect before the process can exit by itself.

@@ -118,8 +118,7 @@ func (t *userTarget) addUsers(out, progress io.Writer, logins []site.UserLogin, 
 	if err := hashPasswords(progress, logins); err != nil {
 		return err
 	}
-	defer holdSignals()()
-	return site.AddUsers(logins, t.files, func() error {
+	confirm := func() error {
 		if err := t.check(); err != nil {
 			return err
 		}
@@ -127,7 +126,8 @@ func (t *userTarget) addUsers(out, progress io.Writer, logins []site.UserLogin, 
 			return err
 		}
 		return t.site.SaveNewClients(logins)
-	})
+	}
+	return holdingSignals(func() error { return site.AddUsers(logins, t.files, confirm) })
 }
 
 // checkNamesAreFree finds the likeliest mistake before the slow hashes, and reports it once for a whole list.
