@@ -30,7 +30,7 @@ type User struct {
 	// Publish has the subjects of the table, and Denied those that stay closed although a wildcard there matches them.
 	Publish, Denied []string
 	Subscribe       []string
-	Receives        []string // all that the user's permissions allow it to subscribe to, with its inboxes
+	Receives        []string // the allowances of its permission to subscribe, with its inboxes
 	SharedInbox     bool     // the user may subscribe to the inboxes below SharedInboxPrefix
 
 	Consume                   []Consumer
