@@ -113,4 +113,5 @@ const (
 	ScopedReplies = 12 // delivery: the acks of a cluster with a domain and a link name that domain
 
 	RestoredMirrors = 12 // command: the mirror of an invited site goes on after a restore of either end, and repeats no command
+	RestoredBridges = 12 // command and checkpoint: a bridge that is resumed after a restore fetches the far side's retained values once
 )

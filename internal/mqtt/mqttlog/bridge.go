@@ -106,11 +106,15 @@ type FarSession struct {
 	// InDoubt is true from a CONNECT until its CONNACK is in the log. That CONNECT may have begun an empty session, which the
 	// next CONNACK would call present.
 	InDoubt bool
-	Filters []Route // with the QoS Unconfirmed if the session may lack them
+	Filters []Route // with the QoS Unconfirmed or Restored if the session may lack them
 }
 
-// Unconfirmed is no QoS.
-const Unconfirmed = 3
+// These stand for the QoS of a filter in a FarSession.
+const (
+	Unconfirmed = 3
+	// Restored also says that the site may have forgotten retained values that this filter has brought. It needs feature.RestoredBridges.
+	Restored = 4
+)
 
 // Equal reports whether both have the same ID, and the same routes in the same order.
 func (d *BridgeDefinition) Equal(other *BridgeDefinition) bool {
@@ -134,7 +138,7 @@ func AppendRoutes(dst []byte, routes []Route) []byte {
 // ReadRoutes decodes the result of AppendRoutes.
 func ReadRoutes(r *protocol.Reader) (routes []Route) {
 	for left := r.Uvarint(); left > 0 && !r.Failed(); left-- {
-		routes = append(routes, Route{Pattern: ReadText(r), From: ReadText(r), To: ReadText(r), QoS: byte(ReadAtMost(r, Unconfirmed))})
+		routes = append(routes, Route{Pattern: ReadText(r), From: ReadText(r), To: ReadText(r), QoS: byte(ReadAtMost(r, Restored))})
 	}
 	return routes
 }

@@ -30,6 +30,38 @@ func (r *bridgeRig) beginFetch() {
 	}
 }
 
+func TestARestoredSiteFetchesTheValuesThatItHasForgotten(t *testing.T) {
+	for _, version := range []packet.Version{packet.V5, packet.V311} {
+		r := newRetainingRig(t, version)
+		r.settings.TryPrivate = true
+		r.reload()
+		r.run(maxRedialTime)
+		r.far.Publish(withRetain(publishPacket("site/down/mode", "old", 1, nil)))
+		r.sensor.send(withRetain(publishPacket("both/mode", "old", 1, nil)))
+		r.run(time.Second)
+		r.expectValue("down/mode", "old")
+		panel := r.connect("panel", nil).listen("down/#", 0)
+		panel.received = nil
+
+		// The site had acknowledged these values after its backup, so the far side's session does not have them.
+		r.isDown = true
+		r.far.HangUp()
+		r.far.Values["site/down/mode"], r.far.Values["site/both/mode"] = "new", "new"
+		r.lastRestore = 7
+		r.order(mqttlog.ResumeBridge)
+		r.elect(&r.settings)
+		r.isDown = false
+		r.run(maxRedialTime)
+		r.expectValue("down/mode", "new")
+		r.expectValue("both/mode", "new")
+		expect(t, "the far value", r.far.Values["site/both/mode"], "new")
+
+		r.far.HangUp()
+		r.order(mqttlog.ResumeBridge)
+		expect(t, "the panel's messages after another line", len(panel.received), 1)
+	}
+}
+
 func TestAReturnToAnAddressBringsNoOldValueBack(t *testing.T) {
 	for _, isOneBroker := range []bool{false, true} {
 		r := newBlockRig(t, packet.V311, 1)

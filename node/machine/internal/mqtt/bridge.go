@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/mqtt/topictree"
@@ -77,6 +78,15 @@ func (s *Session) LastNumber() uint64 { return s.lastNumber }
 // Refusal returns the reason code for which a delivery of a bridge is a dead letter, or 0.
 func (d *Delivery) Refusal() byte { return byte(d.declined) }
 
+// asRestored returns a copy, because a line may share the filters.
+func asRestored(filters []mqttlog.Route) []mqttlog.Route {
+	filters = slices.Clone(filters)
+	for i := range filters {
+		filters[i].QoS = mqttlog.Restored
+	}
+	return filters
+}
+
 func (r *Registry) applyToBridge(c *mqttlog.Command) mqttlog.Outcome {
 	s, step := r.sessions[c.ClientID], c.Bridge
 	if step.Action == mqttlog.DefineBridge && r.shares() {
@@ -87,6 +97,9 @@ func (r *Registry) applyToBridge(c *mqttlog.Command) mqttlog.Outcome {
 	}
 	switch step.Action {
 	case mqttlog.ResumeBridge:
+		if step.Number != s.Bridge.Resumed && r.all.Level() >= feature.RestoredBridges {
+			s.Bridge.Far.Filters = asRestored(s.Bridge.Far.Filters)
+		}
 		s.Bridge.Resumed = step.Number
 		s.Bridge.Far.InDoubt = true
 	case mqttlog.NoteFarSession:

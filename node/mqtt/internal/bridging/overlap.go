@@ -67,7 +67,7 @@ func (f *farSubscriber) isCovered(r mqttlog.Route) bool {
 
 // hasWiderFilter reports whether the far side has a filter that covers a route. That filter has brought its retained values.
 func (f *farSubscriber) hasWiderFilter(r mqttlog.Route) bool {
-	return slices.ContainsFunc(f.far.Filters, func(wide mqttlog.Route) bool { return wide.QoS != mqttlog.Unconfirmed && covers(wide, r) })
+	return slices.ContainsFunc(f.far.Filters, func(wide mqttlog.Route) bool { return wide.QoS < mqttlog.Unconfirmed && covers(wide, r) })
 }
 
 // wanted returns the filters that the far side should have.

@@ -47,7 +47,7 @@ func (f *farSubscriber) begin(connAck *packet.Packet) {
 	}
 	if old.InDoubt || old.Address != l.address {
 		for i := range f.far.Filters {
-			f.far.Filters[i].QoS = mqttlog.Unconfirmed
+			f.far.Filters[i].QoS = max(f.far.Filters[i].QoS, mqttlog.Unconfirmed)
 		}
 	}
 	f.beginReplay(connAck)
@@ -190,8 +190,9 @@ func (f *farSubscriber) filterOf(route mqttlog.Route) packet.Filter {
 		filter.NoLocal = true
 		filter.RetainAsPublished = true
 	}
+	at := mqttlog.FindRoute(f.far.Filters, route.Pattern)
 	switch {
-	case f.line.fetches():
+	case f.line.fetches(), at >= 0 && f.far.Filters[at].QoS == mqttlog.Restored:
 	case f.hasWiderFilter(route):
 		filter.RetainHandling = packet.SendNoRetained
 	default:
