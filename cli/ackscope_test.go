@@ -61,7 +61,7 @@ func TestAcksStayShortWhileAPermissionNeedsThat(t *testing.T) {
 	permitting := func(subjects string) string {
 		return link + `authorization { users [{user: w, password: p, permissions: {publish: ["jobs", "$JS.API.>", ` + subjects + `]}}] }`
 	}
-	short, both := permitting(`"$JS.ACK.JOBS.worker.>"`), permitting(`"$JS.ACK.JOBS.worker.>", "$JS.ACK.north.*.JOBS.worker.>"`)
+	short, both := permitting(`"$JS.ACK.JOBS.worker.>"`), permitting(`"$JS.ACK.JOBS.worker.>", "$JS.ACK.*.*.JOBS.worker.>"`)
 	s := startStation(t, "", short).connect(nats.UserInfo("w", "p"))
 	s.addJobs("jobs", 3)
 	for _, step := range []struct{ settings, prefix, status string }{

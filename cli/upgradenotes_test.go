@@ -74,6 +74,8 @@ func TestAnUpgradeNamesTheBreaksThatConcernTheSite(t *testing.T) {
 		{nats: domain + uplink, want: []string{acks}},
 		{nats: domain + uplink + "feature_flags { js_ack_fc_v2: false }"},
 		{nats: uplink},
+		{nats: uplink, toml: user("a", "consume = ['JOBS/a']\nsubscribe = ['to.a']"), want: []string{"across a leaf link"}},
+		{nats: uplink, toml: user("a", "consume = ['JOBS/a']")},
 		{file: filepath.Join(edge, "n1", "holdfast.toml"), want: []string{"Holdfast-Site-Nmqtt-Pub", "silent_site", acks}},
 		{file: filepath.Join(north, "n1", "holdfast.toml"), want: []string{"restored hub", acks}},
 	} {

@@ -73,6 +73,8 @@ func visibleBreaks(cfg *config.Config, sessions []nodestatus.Session) (notes []s
 		{len(refusedIDs) > 0, "a client ID with " + mqttlog.UserMark + " is now refused; let the devices of the sessions " + firstFew(refusedIDs) +
 			" take their queued messages, and then rename them"},
 		{len(closed) > 0, "a reader that names another user's consumer now gets error 403 instead of a permissions violation; let your programs expect that error"},
+		{traits.HasLeafLinks && slices.ContainsFunc(cfg.Users, takesPushedJobs), "read and consume no longer cover every ack across a leaf link; " +
+			"if a user gets jobs pushed from a linked cluster, add $JS.ACK.STREAM.CONSUMER.> and $JS.ACK.*.*.STREAM.CONSUMER.> to its publish"},
 		{len(reserved) > 0, "with " + firstFew(reserved) + " in a user's consume, other readers can no longer create or use a consumer of that name; " +
 			"give their consumers another name"},
 		{!transport.Loopback(cfg.Monitor.Listen), "other machines no longer get names, addresses and texts from monitor.listen, and exporters get fewer labels; " +
@@ -94,6 +96,11 @@ func visibleBreaks(cfg *config.Config, sessions []nodestatus.Session) (notes []s
 		}
 	}
 	return notes
+}
+
+// takesPushedJobs reports whether a user may have acks that only its rights to read or to consume allow.
+func takesPushedJobs(u config.User) bool {
+	return len(u.Subscribe) > 0 && len(u.Consume)+len(u.Read) > 0
 }
 
 // isBucket reports whether a stream's name is that of a key-value bucket or an object store.

@@ -18,6 +18,9 @@ import (
 
 const ackPrefix, flowPrefix = "$JS.ACK.", "$JS.FC."
 
+// anyScope stands for every domain and account in the long form. Only a rule with it means the same as one in the short form.
+const anyScope = "*.*"
+
 // shortForms has the prefix of each kind of reply subject, and the number of tokens that follow the consumer's name.
 var shortForms = map[string]int{ackPrefix: 5, flowPrefix: 1}
 
@@ -31,15 +34,19 @@ func (in *included) findShortAckRules() shortAckRules {
 	for _, a := range in.served() {
 		scopes = append(scopes, jetstream.ReplyScope(in.domain, a.name))
 	}
-	examine := func(found *[]string, patterns []string, format string, owner string) {
+	deniedScopes := scopes
+	if in.hasLeafLinks() { // the short form denies the acks to every linked cluster too
+		deniedScopes = []string{anyScope}
+	}
+	examine := func(found *[]string, scopes, patterns []string, format string, owner string) {
 		if at := slices.IndexFunc(patterns, func(p string) bool { return lacksLongForm(p, patterns, scopes) }); at >= 0 {
 			*found = append(*found, fmt.Sprintf(format, patterns[at], owner))
 		}
 	}
 	examineUser := func(name string, p *server.Permissions) {
 		if p != nil && p.Publish != nil {
-			examine(&grants, p.Publish.Allow, "the permission %q of user %q", name)
-			examine(&denials, p.Publish.Deny, "the denial %q of user %q", name)
+			examine(&grants, scopes, p.Publish.Allow, "the permission %q of user %q", name)
+			examine(&denials, deniedScopes, p.Publish.Deny, "the denial %q of user %q", name)
 		}
 	}
 	for _, u := range slices.Concat(in.options.Users, in.options.LeafNode.Users) {
@@ -49,13 +56,17 @@ func (in *included) findShortAckRules() shortAckRules {
 		examineUser(u.Nkey, u.Permissions)
 	}
 	for _, a := range in.accounts {
-		examine(&grants, a.exported, "the export %q of account %q", a.name)
-		examine(&grants, a.imported, "the import %q of account %q", a.name)
+		examine(&grants, scopes, a.exported, "the export %q of account %q", a.name)
+		examine(&grants, scopes, a.imported, "the import %q of account %q", a.name)
 	}
 	for _, remote := range in.remotes {
-		examine(&denials, remote.DenyImports, "%q in deny_imports of account %q", cmp.Or(remote.LocalAccount, server.DEFAULT_GLOBAL_ACCOUNT))
+		examine(&denials, deniedScopes, remote.DenyImports, "%q in deny_imports of account %q", cmp.Or(remote.LocalAccount, server.DEFAULT_GLOBAL_ACCOUNT))
 	}
 	return shortAckRules{first: firstOf(slices.Concat(grants, denials)), denial: firstOf(denials)}
+}
+
+func (in *included) hasLeafLinks() bool {
+	return len(in.remotes) > 0 || in.options.LeafNode.Port != 0
 }
 
 // firstOf goes by the alphabet, because the server's order of users is random.
@@ -115,7 +126,7 @@ func sharedSubjects(list any) (subjects []string) {
 
 // shortAckWarning returns "" unless a rule decides the form, or the form voids a denial. A void grant shows by its refusals.
 func (t *topology) shortAckWarning(rules shortAckRules) string {
-	remedy := fmt.Sprintf("add the same subject with %q before the stream's name, and reload", cmp.Or(t.domain, "_")+".*.")
+	remedy := fmt.Sprintf("add the same subject with %q before the stream's name, and reload", anyScope+".")
 	switch {
 	case t.scopedReplies && rules.denial != "":
 		return fmt.Sprintf("%s has no effect, because it covers only acks without the domain, and this node's acks have that; %s", rules.denial, remedy)

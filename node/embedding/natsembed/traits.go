@@ -11,6 +11,7 @@ import (
 type Traits struct {
 	HasExternalUsers bool // JWTs or a callout give users their permissions
 	ServesMQTT       bool
+	HasLeafLinks     bool     // in nats.include
 	WillScopeAcks    bool     // its acks will name the domain, although no setting asks for that
 	NarrowedUsers    []string // see access.Rules.NarrowedUsers
 }
@@ -28,6 +29,7 @@ func TraitsOf(cfg *config.Config) (t Traits) {
 	}
 	t.HasExternalUsers = in.hasOperator() || in.options.AuthCallout != nil
 	t.ServesMQTT = cfg.MQTT.Listen != "" || cfg.MQTT.Include != "" || in.options.MQTT.Port != 0
+	t.HasLeafLinks = in.hasLeafLinks()
 	_, choosesForm := in.options.FeatureFlags[server.FeatureFlagJsAckFormatV2]
 	hasSiteLinks := cfg.Hub != nil || cfg.IsHub() // they bring a domain
 	t.WillScopeAcks = hasSiteLinks && !choosesForm || newTopology(in, "", false).mayScopeReplies
