@@ -139,8 +139,8 @@ const (
 	// unrestrictedBytes is for a user of the NATS server without permissions. Such a connection takes 12 KiB.
 	unrestrictedBytes = 16 << 10
 	// fileLoginBytes is for a device at a listener of the Files, which has no record in the NATS server. It takes
-	// 5.5 KiB. With a charge of 9 KiB, the packets of a full fleet exceeded 512 MiB.
-	fileLoginBytes = 12 << 10
+	// 5.5 KiB. With a charge of 12 KiB, a full fleet that stalls in large packets exceeds 512 MiB.
+	fileLoginBytes = 12<<10 + 512
 )
 
 func (l *link) MemoryBytes() int64 {
