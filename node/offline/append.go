@@ -20,7 +20,7 @@ type contents struct {
 
 func (t *target) contentHash(m *nats.Msg) uint64 {
 	id := m.Header.Get(server.JSMsgId)
-	if t.config.AllowMsgCounter || t.refill != nil { // an import removes these IDs
+	if t.config.AllowMsgCounter || t.purged { // an import removes these IDs
 		id = ""
 	}
 	// The stream sends its subjects in JSON, which is UTF-8.
@@ -107,6 +107,7 @@ func (i *importer) hasForAdd(t *target, line *Line, m *nats.Msg) (bool, error) {
 	}
 	if sequence := h.copies.claim(t.contentHash(m)); sequence != 0 {
 		t.foundCopy(sequence, m)
+		t.record.unlisted[sequence] = true
 		return true, nil
 	}
 	// A value needs no guess: mayAppend sees whether its subject still lacks it.
@@ -132,7 +133,7 @@ func (i *importer) hadOriginal(t *target, line *Line, m *nats.Msg) (bool, error)
 	switch {
 	case err != nil:
 		return false, err
-	case stored == nil && !t.begun && t.refill == nil: // a stream that has lost one message has lost all later ones too
+	case stored == nil && !t.begun && !t.purged: // a stream that has lost one message has lost all later ones too
 		t.lose(fmt.Sprintf("message %d is not in the stream, which has had newer messages: it was removed or lost", line.Sequence))
 	case stored != nil && line.Time != nil && stored.Time.Equal(*line.Time):
 		h.same, h.original = h.same+1, line.Sequence

@@ -43,6 +43,7 @@ func (r *record) listCopy(line *Line, index, sequence uint64) {
 		id := lineID(line)
 		if len(r.Copies) >= maxBlocks || r.Copies[id] != nil { // lines without sequences and dates can have the same ID
 			r.complete = false
+			r.unlisted[sequence] = true
 			return
 		}
 		b = &block{First: sequence}
@@ -93,7 +94,7 @@ func (i *importer) findListed(t *target, line *Line, m *nats.Msg) (bool, error) 
 	switch {
 	case last == nil:
 		h.unsure++
-	case t.isNewer(last, line, m):
+	case t.isNewer(last, line):
 		t.skipSuperseded(m)
 	default:
 		t.lose(fmt.Sprintf("%s has an older value, because the imported one was removed; write it again, or import the export into a new stream", m.Subject))

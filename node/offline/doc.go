@@ -28,4 +28,5 @@
 //   - It records where it began and which sequences its copies got (record.go, copies.go). A repetition relies on
 //     contents only for the copies that an import could not record, as after a lost connection.
 //   - It appends a value only if the last message of its subject is older (values.go).
+//   - An appended message neither removes a newer one, nor replaces it as the retained message of a site (newer.go).
 package offline

@@ -43,9 +43,9 @@ type Choice struct {
 	Account string // "": the only one that the export has; "$G" is the default one
 	Stream  string // "*": all but sessionStreams
 	// Add puts messages behind those that a stream has from elsewhere. It skips a value whose subject has a newer one.
+	// It stops where the stream's limits would discard a newer message.
 	Add bool
-	// Purged is Add, and also brings back the messages that a stream has removed. It stops
-	// where the stream's limits would discard a message.
+	// Purged is Add, and also brings back the messages that a stream has removed.
 	Purged bool
 }
 
@@ -168,7 +168,7 @@ func (i *importer) publish(t *target, line *Line) error {
 	if len(line.Header) > 0 {
 		m.Header, wrong = decodeHeader(line.Header)
 	}
-	if t.refill != nil && t.refill.hasCopied && t.follows(m) {
+	if t.purged && t.held.end > 0 && t.follows(m) { // the sources of a stream that has never had a message begin at their start
 		return i.findCopied(t, line, m)
 	}
 	if !t.takes(line, m) {
@@ -184,17 +184,12 @@ func (i *importer) publish(t *target, line *Line) error {
 	} else if there {
 		return nil
 	}
-	// The guard costs a request for each message. A stream that has never had a message has no value to protect.
-	if t.protectsSubjects() && (t.held.end > 0 || t.refill != nil) {
-		may, err := i.mayAppend(t, line, m)
-		if err != nil {
-			return fmt.Errorf("stream %s, message %d: %w", line.Stream, line.Sequence, err)
-		}
-		if !may {
-			return nil
-		}
+	if t.purged {
+		t.dropRecentID(line, m)
 	}
-	if t.refill != nil && !t.mayRefill(line, m) {
+	if may, err := i.keepNewer(t, line, m); err != nil {
+		return fmt.Errorf("stream %s, message %d: %w", line.Stream, line.Sequence, err)
+	} else if !may {
 		return nil
 	}
 	i.recordStart(t, line)

@@ -51,6 +51,8 @@ type record struct {
 	growing   *block // has the last copy of this import
 	lastIndex uint64 // of that copy's line
 	leftOut   string // the lineID of the first message whose subject the stream did not capture
+
+	unlisted map[uint64]bool // the sequences of the copies of earlier lines that Copies lacks
 }
 
 // noteOutcome takes the outcome of each publish, in their order.
@@ -86,7 +88,7 @@ func shortHash(text []byte) string { return fmt.Sprintf("%.16x", sha256.Sum256(t
 
 // loadRecord reads the record of the earlier imports into a stream.
 func (i *importer) loadRecord(t *target) error {
-	t.record = record{Starts: map[string]start{}, Skipped: map[uint64]bool{}, Unsure: map[string]int{}, Copies: map[string]*block{}, complete: true}
+	t.record = record{Starts: map[string]start{}, Skipped: map[uint64]bool{}, Unsure: map[string]int{}, Copies: map[string]*block{}, complete: true, unlisted: map[uint64]bool{}}
 	if t.held.last == 0 || i.recordsDenied() {
 		return nil
 	}

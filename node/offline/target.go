@@ -21,18 +21,19 @@ import (
 
 // target is a stream that messages are imported into.
 type target struct {
-	name      string
-	config    jetstream.StreamConfig // as it is there
-	consumers int
-	absent    string               // why there is no such stream; "": there is one
-	final     *server.StreamConfig // what it becomes when everything is in it; nil: what it is
-	held      held
-	created   time.Time
-	record    record
-	refill    *refill           // nil without Choice.Purged
-	lines     uint64            // of the export so far
-	previous  map[string]uint64 // by subject: the stream's sequence of the last line so far that it has
-	begun     bool              // this import has published here, or has reached the start of an earlier one
+	name         string
+	config       jetstream.StreamConfig // as it is there
+	consumers    int
+	absent       string               // why there is no such stream; "": there is one
+	final        *server.StreamConfig // what it becomes when everything is in it; nil: what it is
+	held         held
+	created      time.Time
+	record       record
+	guard        guard
+	adds, purged bool              // Choice.Add and Choice.Purged
+	lines        uint64            // of the export so far
+	previous     map[string]uint64 // by subject: the stream's sequence of the last line so far that it has
+	begun        bool              // this import has published here, or has reached the start of an earlier one
 
 	stored, known, copied, kept, missing int
 	superseded                           int                 // skipped, because their subjects have newer values
@@ -50,6 +51,7 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 		return t, nil
 	}
 	t := &target{name: name, ids: map[uint64]struct{}{}, totals: map[string]*big.Int{}, previous: map[string]uint64{}}
+	t.adds, t.purged = i.choice.Add, i.choice.Purged
 	s, err := i.js.Stream(i.ctx, name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) && config != nil {
 		if err := i.create(t, config); err != nil {
@@ -73,9 +75,8 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 		} else if mark != "" {
 			t.final = config
 		}
-		if state := s.CachedInfo().State; i.choice.Purged {
-			t.refill = &refill{messages: state.Msgs, bytes: state.Bytes, hasCopied: t.held.last > 0}
-		}
+		state := s.CachedInfo().State
+		t.guard = guard{messages: state.Msgs, bytes: state.Bytes, olderUpTo: map[string]uint64{}}
 		t.created = s.CachedInfo().Created
 		if err := i.loadRecord(t); err != nil {
 			return nil, fmt.Errorf("stream %s: %w", name, err)

@@ -17,7 +17,7 @@ func (t *target) hasValues() bool {
 
 // protectsSubjects reports whether an old message must not come behind a newer one of its subject.
 func (t *target) protectsSubjects() bool {
-	return t.hasValues() || t.refill != nil && t.config.MaxMsgsPerSubject > 0
+	return t.hasValues() || t.adds && t.config.MaxMsgsPerSubject > 0
 }
 
 // noteValue records the sequence under which the stream has the export's current message.
@@ -33,16 +33,13 @@ func (i *importer) mayAppend(t *target, line *Line, m *nats.Msg) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if t.isNewer(last, line, m) {
+	if t.isNewer(last, line) {
 		t.skipSuperseded(m)
 		return false, nil
 	}
-	if m.Header.Get(server.JSMsgRollup) == server.JSMsgRollupAll { // it would remove the newer values of other subjects
-		m.Header.Del(server.JSMsgRollup)
-	}
 	// Clients go on writing while a purge is undone, so the stream must refuse the message if one of them comes first.
 	// Other imports do without that header, because it counts against the stream's limits. A counter takes no conditions.
-	if t.refill != nil && !t.config.AllowMsgCounter {
+	if t.purged && !t.config.AllowMsgCounter {
 		var sequence uint64
 		if last != nil {
 			sequence = last.Sequence
@@ -50,20 +47,6 @@ func (i *importer) mayAppend(t *target, line *Line, m *nats.Msg) (bool, error) {
 		m.Header.Set(server.JSExpectedLastSubjSeq, strconv.FormatUint(sequence, 10))
 	}
 	return true, nil
-}
-
-// isNewer reports whether the last message of a subject, which may be nil, was written after a line.
-// It never compares contents, because a key can get the same value again.
-func (t *target) isNewer(last *server.StoredMsg, line *Line, m *nats.Msg) bool {
-	if last == nil || last.Sequence == t.previous[m.Subject] {
-		return false
-	}
-	if b := t.record.blockOf(last.Sequence); b != nil { // the date of a copy is that of its import
-		return b.Until >= line.logTime()
-	}
-	// A stream that has lost its end can still have a value that the export no longer has. A purged stream cannot.
-	predatesImport := t.refill == nil && last.Sequence <= t.held.last
-	return !(predatesImport && line.Time != nil && last.Time.Before(*line.Time))
 }
 
 // skipSuperseded counts a message whose subject has a newer one. Only a value is worthless then.
@@ -92,9 +75,10 @@ func (i *importer) lastOf(t *target, subject string) (*server.StoredMsg, error) 
 	return last, err
 }
 
-// settleSubject waits for the responses if a message of that subject is in flight.
+// settleSubject waits for the responses if a message of that subject, which may be anySubject, is in flight.
 func (i *importer) settleSubject(t *target, subject string) error {
-	if slices.ContainsFunc(i.flying, func(f flight) bool { return f.target == t && f.ack.Msg().Subject == subject }) {
+	matches := func(f flight) bool { return f.target == t && (subject == anySubject || f.ack.Msg().Subject == subject) }
+	if slices.ContainsFunc(i.flying, matches) {
 		return i.settle()
 	}
 	return nil

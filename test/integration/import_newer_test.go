@@ -1,0 +1,146 @@
+package integration
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/mqtt/natsmap"
+	"holdfast/node/offline"
+	"holdfast/test/tier"
+)
+
+const (
+	rollupAll = "NATS/1.0\r\nNats-Rollup: all\r\n\r\n"
+	rollupSub = "NATS/1.0\r\nNats-Rollup: sub\r\n\r\n"
+)
+
+// newRestoredTrial creates a stream with the subjects NAME.*.
+func newRestoredTrial(t *testing.T, n *node, config jetstream.StreamConfig) *importTrial {
+	config.Subjects, config.AllowRollup = []string{config.Name + ".*"}, true
+	r := &importTrial{client: newClient(t, n), node: n, config: config}
+	r.stream = r.create(config)
+	return r
+}
+
+// lose adds a line that was written just now, and that the stream lacks.
+func (r *importTrial) lose(key, value, header string) {
+	r.export(true, r.config.Name+"."+key, value)
+	line := &r.lines[len(r.lines)-1]
+	line.Time, line.Header = new(time.Now()), []byte(header)
+}
+
+// write publishes without a header, so that all messages have the same overhead.
+func (r *importTrial) write(key, value string) {
+	_, err := r.js.Publish(r.ctx, r.config.Name+"."+key, []byte(value))
+	must(r.t, err)
+}
+
+// wantPayloads compares the stream's messages. A star follows each one that has MQTT's retain mark.
+func (r *importTrial) wantPayloads(want string) {
+	r.t.Helper()
+	all := r.readAll(r.stream)
+	var got []string
+	for _, sequence := range slices.Sorted(maps.Keys(all)) {
+		m, err := r.stream.GetMsg(r.ctx, sequence)
+		must(r.t, err)
+		got = append(got, string(m.Data)+strings.Repeat("*", len(m.Header["Mqtt-Retain"])))
+	}
+	check(r.t, "the messages", strings.Join(got, " "), want)
+}
+
+func TestAnImportKeepsNewerMessagesAndReplacesOlderOnes(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	n := startCluster(t, 1).nodes[0]
+	retained := string(natsmap.MarkRetained([]byte("NATS/1.0\r\n\r\n")))
+	for flag, choice := range map[string]offline.Choice{"add": addImport, "purged": purgeImport} {
+		run := func(name string, config jetstream.StreamConfig, test func(*importTrial)) {
+			t.Run(flag+"/"+name, func(t *testing.T) {
+				config.Name += flag + strings.ReplaceAll(name, " ", "_")
+				test(newRestoredTrial(t, n, config))
+			})
+		}
+		for name, header := range map[string]string{"a rollup of all": rollupAll, "a rollup of a subject": rollupSub} {
+			run(name, jetstream.StreamConfig{}, func(r *importTrial) {
+				r.lose("a", "first", "")
+				r.lose("a", "rollup", header)
+				r.write("a", "new")
+				r.wantError(r.run(choice, 1), errInterrupted, "the import") // a copy now hides the newer message
+				r.want(choice, nil, "1 messages imported")
+				r.wantPayloads("new first rollup")
+			})
+		}
+		run("a ring with a newer message", jetstream.StreamConfig{MaxMsgs: 2}, func(r *importTrial) {
+			r.lose("a", "1", "")
+			r.lose("a", "2", "")
+			r.write("b", "new")
+			for range 2 {
+				r.want(choice, offline.ErrIncomplete, "1 MISSING: they would push out newer messages")
+				r.wantPayloads("new 1")
+			}
+		})
+		for name, limits := range map[string]jetstream.StreamConfig{"msgs": {MaxMsgs: 3}, "bytes": {MaxBytes: int64(3 * (30 + len(flag+"a_full_ring_by_bytes.a") + 1))}} {
+			run("a full ring by "+name, limits, func(r *importTrial) {
+				for _, value := range []string{"x", "y", "z"} {
+					r.write("a", value)
+				}
+				for _, value := range []string{"1", "2", "3"} {
+					r.lose("a", value, "")
+				}
+				r.write("a", "n")
+				r.want(choice, offline.ErrIncomplete, "2 messages imported, 1 MISSING: they would push out newer messages")
+				r.wantPayloads("n 1 2")
+			})
+		}
+		run("a ring with older messages", jetstream.StreamConfig{MaxMsgs: 2}, func(r *importTrial) {
+			r.write("a", "old")
+			r.write("a", "old")
+			for _, value := range []string{"1", "2", "3"} {
+				r.lose("a", value, "")
+			}
+			r.runAndDisconnect(choice, 1) // the unrecorded copy is no newer message
+			r.want(choice, nil, "2 messages imported")
+			r.wantPayloads("2 3")
+		})
+		run("a limit for each subject", jetstream.StreamConfig{MaxMsgsPerSubject: 2}, func(r *importTrial) {
+			r.lose("a", "1", "")
+			r.lose("a", "2", "")
+			r.lose("b", "3", "")
+			r.write("a", "new")
+			r.want(choice, offline.ErrIncomplete, "2 MISSING: they could push out newer messages")
+			r.wantPayloads("new 3")
+		})
+		run("an older value", jetstream.StreamConfig{Name: "KV_", MaxMsgsPerSubject: 1}, func(r *importTrial) {
+			r.write("k", "v1")
+			r.lose("k", "v2", "")
+			r.want(choice, nil, "1 messages imported\n")
+			r.wantPayloads("v2")
+		})
+		run("retained messages", jetstream.StreamConfig{}, func(r *importTrial) {
+			r.write("b", "old")
+			r.lose("a", "a1", retained)
+			r.lose("a", "a2", retained)
+			r.lose("b", "b1", retained)
+			r.lose("b", "b2", retained)
+			r.write("a", "new")
+			r.want(choice, nil, "4 messages imported")
+			r.wantPayloads("old new a1 a2 b1* b2*")
+		})
+	}
+	t.Run("a rollup removes older messages", func(t *testing.T) {
+		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "OLDER"})
+		r.write("a", "old")
+		r.lose("b", "all", rollupAll)
+		r.want(addImport, nil, "1 messages imported")
+		r.lose("b", "sub", rollupSub)
+		r.write("c", "new")
+		r.want(addImport, nil, "1 messages imported")
+		r.wantPayloads("new sub")
+	})
+}
