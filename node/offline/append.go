@@ -23,6 +23,9 @@ func (t *target) contentHash(m *nats.Msg) uint64 {
 	if t.config.AllowMsgCounter || t.purged { // an import removes these IDs
 		id = ""
 	}
+	if t.follows(m) { // this header has the sequence in the origin, so it tells equal messages apart
+		id = m.Header.Get(server.JSStreamSource)
+	}
 	// The stream sends its subjects in JSON, which is UTF-8.
 	return maphash.Comparable(hashSeed, [3]string{string([]rune(m.Subject)), string(m.Data), id})
 }
@@ -166,4 +169,51 @@ func (i *importer) hadUnnumbered(t *target, line *Line, m *nats.Msg) (bool, erro
 		t.lose("the export has no sequence numbers for them, and the stream has had equal or newer messages: cannot determine whether the stream had them")
 	}
 	return had, nil
+}
+
+// findUnpublishable looks for a message that no publish can restore, and reports whether it has counted that message.
+func (i *importer) findUnpublishable(t *target, line *Line, m *nats.Msg) (bool, error) {
+	follows := t.follows(m)
+	isPublishable := !follows && !t.config.NoAck && t.config.SubjectTransform == nil
+	if !t.adds || t.held.end == 0 || isPublishable {
+		return false, nil
+	}
+	found, err := i.hasUnchanged(t, line, m)
+	switch {
+	case err != nil:
+		return false, err
+	case found:
+		t.kept++
+	case follows && t.purged: // sources and mirrors keep their positions after a purge
+		t.lose("they were copied from another stream, and neither a source nor a mirror copies a message twice; to get those that the origin " +
+			"still has, create a new stream with the same sources or mirror; keep the export, which has them all")
+	default:
+		return false, nil
+	}
+	return true, nil
+}
+
+// hasUnchanged reports whether a stream has a message as the export shows it.
+func (i *importer) hasUnchanged(t *target, line *Line, m *nats.Msg) (bool, error) {
+	h := &t.held
+	if line.Sequence != 0 && line.Sequence <= h.end {
+		stored, err := i.look(t, line.Sequence)
+		if err != nil {
+			return false, err
+		}
+		if stored != nil && t.matches(stored, m) {
+			h.unchanged = line.Sequence
+			return true, nil
+		}
+	}
+	if t.config.Mirror != nil || !t.follows(m) {
+		return false, nil
+	}
+	// A restored stream copies its sources again, and can give the messages other sequences.
+	if h.sourced.present == nil {
+		if err := i.readContents(&h.sourced, t, h.unchanged, h.end); err != nil {
+			return false, err
+		}
+	}
+	return h.sourced.claim(t.contentHash(m)) != 0, nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/header"
+	"holdfast/internal/sites/sitelink"
 )
 
 const (
@@ -41,7 +42,7 @@ var sessionStreams = []string{"$MQTT_sess", "$MQTT_qos2in", "$MQTT_msgs", "$MQTT
 // Choice says what of an export is imported.
 type Choice struct {
 	Account string // "": the only one that the export has; "$G" is the default one
-	Stream  string // "*": all but sessionStreams
+	Stream  string // "*": all but those of MQTT sessions and of the sites' reports
 	// Add puts messages behind those that a stream has from elsewhere. It skips a value whose subject has a newer one.
 	// It stops where the stream's limits would discard a newer message.
 	Add bool
@@ -130,6 +131,9 @@ func (i *importer) line(line *Line) error {
 	if line.Stream == "KV_"+recordBucket { // it describes the streams of the exported cluster
 		return nil
 	}
+	if i.choice.Stream == "*" && strings.HasPrefix(line.Stream, sitelink.ReportStreamName) { // the sites report again
+		return nil
+	}
 	if i.choice.Stream == "*" && slices.Contains(sessionStreams, line.Stream) {
 		i.sessions = true
 		return nil
@@ -168,8 +172,10 @@ func (i *importer) publish(t *target, line *Line) error {
 	if len(line.Header) > 0 {
 		m.Header, wrong = decodeHeader(line.Header)
 	}
-	if t.purged && t.held.end > 0 && t.follows(m) { // the sources of a stream that has never had a message begin at their start
-		return i.findCopied(t, line, m)
+	if counted, err := i.findUnpublishable(t, line, m); err != nil {
+		return fmt.Errorf("stream %s: read the stored messages: %w", line.Stream, err)
+	} else if counted {
+		return nil
 	}
 	if !t.takes(line, m) {
 		return nil

@@ -40,6 +40,8 @@ type held struct {
 	copies    contents // behind that start, and not listed in the record
 	original  uint64   // the last message that is there under its own sequence and date
 	unmatched contents // between original and the first start
+	unchanged uint64   // the last message that hasUnchanged has found under its own sequence
+	sourced   contents // behind that message, as of the first one that was not found so
 
 	from uint64 // the sequence of the first of seen
 	seen []seen

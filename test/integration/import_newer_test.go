@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/mqtt/natsmap"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/node/offline"
 	"holdfast/test/tier"
 )
@@ -142,5 +143,44 @@ func TestAnImportKeepsNewerMessagesAndReplacesOlderOnes(t *testing.T) {
 		r.write("c", "new")
 		r.want(addImport, nil, "1 messages imported")
 		r.wantPayloads("new sub")
+	})
+}
+
+func TestAnImportFindsTheMessagesThatItCannotPublish(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	n := startCluster(t, 1).nodes[0]
+	exportStored := func(r *importTrial, sequence uint64) {
+		m, err := r.stream.GetMsg(r.ctx, sequence)
+		must(r.t, err)
+		header := "NATS/1.0\r\n"
+		for name, values := range m.Header {
+			header += name + ": " + values[0] + "\r\n"
+		}
+		r.lines = append(r.lines, offline.Line{Stream: r.config.Name, Sequence: sequence, Time: &m.Time, Subject: m.Subject, Header: []byte(header + "\r\n"), Data: m.Data})
+	}
+	t.Run("a source has copied them", func(t *testing.T) {
+		origin := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "SITE"})
+		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "ALL", Sources: []*jetstream.StreamSource{{Name: "SITE"}}})
+		for range 3 {
+			origin.write("a", "same")
+		}
+		r.awaitCount("ALL", 3)
+		for sequence := range uint64(3) {
+			exportStored(r, sequence+1)
+		}
+		r.want(addImport, nil, "0 messages imported, 3 already present\n")
+		r.lines[2].Sequence = 9 // a restored stream copies its sources again in another order
+		r.want(addImport, nil, "0 messages imported, 3 already present\n")
+		must(t, r.stream.DeleteMsg(r.ctx, 2))
+		r.want(addImport, offline.ErrIncomplete, "2 already present, 1 MISSING")
+	})
+	t.Run("the stream has transformed them", func(t *testing.T) {
+		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "T", SubjectTransform: &jetstream.SubjectTransformConfig{Source: "T.*", Destination: "U.{{wildcard(1)}}"}})
+		r.write("a", "1")
+		exportStored(r, 1)
+		r.lines = append(r.lines, offline.Line{Stream: sitelink.ReportStreamName, Sequence: 1, Subject: "report"})
+		r.want(addImport, nil, "0 messages imported, 1 already present\n")
 	})
 }
