@@ -183,6 +183,7 @@ func (t *target) compared() {
 		if !t.begun && t.held.same == 0 {
 			t.why = cmp.Or(t.why, "the stream has none of them but has had messages; if those were different messages, delete the stream first, or append these with --add")
 		}
-		t.why = cmp.Or(t.why, "as many messages were removed from the stream: cannot determine whether an earlier import had stored these")
+		t.why = cmp.Or(t.why, "as many messages were removed from the stream: cannot determine whether an earlier import had stored these; "+
+			"to append the whole export again, delete the bucket "+recordBucket+", and import this stream with --purged")
 	}
 }

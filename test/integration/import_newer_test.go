@@ -184,3 +184,17 @@ func TestAnImportFindsTheMessagesThatItCannotPublish(t *testing.T) {
 		r.want(addImport, nil, "0 messages imported, 1 already present\n")
 	})
 }
+
+func TestAnImportNamesTheRemedyAfterASecondPurge(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	r := newRestoredTrial(t, startCluster(t, 1).nodes[0], jetstream.StreamConfig{Name: "S"})
+	r.lose("a", "1", "")
+	r.want(purgeImport, nil, "1 messages imported")
+	must(t, r.stream.Purge(r.ctx))
+	r.want(purgeImport, offline.ErrIncomplete, "delete the bucket holdfast_imports")
+	must(t, r.js.DeleteKeyValue(r.ctx, "holdfast_imports"))
+	r.want(purgeImport, nil, "1 messages imported")
+	r.wantPayloads("1")
+}
