@@ -33,6 +33,9 @@ func (t *target) isNewer(stored *server.StoredMsg, line *Line) bool {
 	if b := t.record.blockOf(stored.Sequence); b != nil { // the date of a copy is that of its import
 		return b.Until >= line.logTime()
 	}
+	if t.purged && line.Sequence != 0 && stored.Sequence > line.Sequence { // a purge leaves the sequences, which no clock can falsify
+		return true
+	}
 	// A stream that has lost its end can still have a message that the export no longer has.
 	predatesImport := stored.Sequence <= t.held.last
 	return !(predatesImport && line.Time != nil && stored.Time.Before(*line.Time))

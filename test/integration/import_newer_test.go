@@ -134,6 +134,15 @@ func TestAnImportKeepsNewerMessagesAndReplacesOlderOnes(t *testing.T) {
 			r.wantPayloads("old new a1 a2 b1* b2*")
 		})
 	}
+	t.Run("the clocks were set back after the purge", func(t *testing.T) {
+		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "KV_CLOCK", MaxMsgsPerSubject: 1})
+		r.write("k", "old")
+		r.lose("k", "old", "")
+		r.lines[0].Sequence, r.lines[0].Time = 1, new(time.Now().Add(time.Hour))
+		r.write("k", "new")
+		r.want(purgeImport, nil, "1 skipped because")
+		r.wantPayloads("new")
+	})
 	t.Run("a rollup removes older messages", func(t *testing.T) {
 		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "OLDER"})
 		r.write("a", "old")
