@@ -150,6 +150,28 @@ func TestPushHeartbeats(t *testing.T) {
 	}
 }
 
+// nats.js takes a heartbeat for the end of a listing.
+func TestANewLeaderSendsAWatcherItsPendingMessagesBeforeAHeartbeat(t *testing.T) {
+	f := newFixture(t)
+	f.createStream(orders())
+	f.bus.deaf["deliver.here"] = true
+	f.createConsumer("ORDERS", server.ConsumerConfig{
+		Name: "keys", DeliverSubject: "deliver.here", AckPolicy: server.AckNone, FlowControl: true, Heartbeat: time.Minute, InactiveThreshold: time.Hour,
+	})
+	f.fill("orders.a", 2)
+	f.follow()
+	delete(f.bus.deaf, "deliver.here")
+	f.lead()
+	f.wait(500 * time.Millisecond)
+	f.want("deliver.here", "00000001 00000002")
+	f.follow()
+	f.lead()
+	f.run()
+	f.want("deliver.here", "") // those messages may still be in flight
+	f.wait(time.Second)
+	f.want("deliver.here", "<100 Idle Heartbeat>")
+}
+
 func TestFlowControl(t *testing.T) {
 	f := newFixture(t)
 	f.createStream(orders())

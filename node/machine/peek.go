@@ -72,6 +72,9 @@ func (c *Consumer) LastGiven() uint64 {
 	return c.position.LastGiven()
 }
 
+// LastDeliveryTime returns the log's time of the last delivery, or 0.
+func (c *Consumer) LastDeliveryTime() int64 { return c.position.LastDelivery() }
+
 // LastDelivery returns the last delivery of a consumer without acks, if its message still exists.
 func (c *Consumer) LastDelivery() (Delivery, bool) {
 	c.catchUp()

@@ -119,7 +119,6 @@ func (c *consumer) followInterest(listens bool, now int64) {
 	}
 	p.active, p.askedForReset, p.unlistedUntil, c.lastActive = listens, false, 0, now
 	c.claim()
-	c.makeUpForBeat(now)
 	if !listens && !c.replaceable() {
 		p.dismissed = false // the next subscriber may be another one
 	}
@@ -175,6 +174,7 @@ func (c *consumer) advancePush(now int64) {
 		}
 		c.announceLastGap()
 		c.pace.caughtUp(c)
+		c.makeUpForBeat(now)
 		c.nothingToDeliver(now)
 		return
 	}
