@@ -240,9 +240,10 @@ func (c *consumer) runPushDue(now int64) {
 		c.runOutboundDue(now)
 		return
 	}
-	if now >= p.nextBeat {
+	if due := p.nextBeat; now >= due {
 		p.missedBeat = !p.active
-		if p.active {
+		hasRepeated := p.active && c.repeatToWatcher(now)
+		if p.active && !hasRepeated {
 			var stalled []byte
 			if p.flow != nil {
 				stalled = p.flow.reply
@@ -251,7 +252,7 @@ func (c *consumer) runPushDue(now int64) {
 			c.warnOfMissingReset()
 			c.confirmFlow(1)
 		}
-		p.nextBeat = nextBeat(p.nextBeat, p.heartbeat, now)
+		p.nextBeat = nextBeat(due, p.heartbeat, now)
 	}
 	c.wakeAt(p.nextBeat)
 }

@@ -9,9 +9,9 @@ import (
 )
 
 // Without acks, the log records a delivery before the message is sent, so a failing leader can lose
-// the message. An ordered consumer notices the gap by the consumer sequence of the next message, and a
-// push consumer also by that of the next heartbeat. Pull requests have no such heartbeat, and the next
-// message may take long. So the next leader sends the last delivery again. A client that missed only
+// the message. An ordered consumer notices the gap by the consumer sequence of the next message, which may
+// take long. A heartbeat does not help: that of a pull request has no sequence, and nats.js ends a
+// listing at that of a watcher. So the next leader sends the last delivery again. A client that missed only
 // this message accepts it. Any other client finds it out of order, and asks for the messages after the
 // last one that it got.
 
@@ -49,4 +49,14 @@ func (c *consumer) repeatLast(timestamp int64) {
 	if last, ok := c.machine.LastDelivery(); ok {
 		c.delivered(target, false, &machine.Result{Deliveries: []machine.Delivery{last}})
 	}
+}
+
+// repeatToWatcher sends a possibly unsent last delivery in place of a heartbeat, and reports whether it has.
+func (c *consumer) repeatToWatcher(now int64) bool {
+	if c.doubtful != c.machine.NextSeq() || !IsOrderedPush(c.config()) {
+		return false
+	}
+	c.doubtful = 0
+	last, exists := c.machine.LastDelivery()
+	return exists && c.sendOne(nil, &last, now)
 }
