@@ -172,20 +172,23 @@ func TestANewLeaderSendsAWatcherItsPendingMessagesBeforeAHeartbeat(t *testing.T)
 	f.want("deliver.here", "<100 Idle Heartbeat>")
 }
 
-func TestAWatcherLearnsOfALostDeliveryByAMessage(t *testing.T) {
-	f := newFixture(t)
-	f.createStream(orders())
-	f.createConsumer("ORDERS", server.ConsumerConfig{
-		Name: "keys", DeliverSubject: "deliver.here", AckPolicy: server.AckNone, FlowControl: true, Heartbeat: time.Minute, Replicas: 1,
-	})
-	f.fill("orders.a", 2)
-	f.take("deliver.here") // as if the leader had died before it sent them
-	f.follow()
-	f.lead()
-	f.wait(2 * time.Second)
-	f.want("deliver.here", "00000002")
-	f.wait(time.Minute)
-	f.want("deliver.here", "<100 Idle Heartbeat>")
+func TestAWatcherLearnsOfALostDeliveryInTheWayThatSuitsItsClient(t *testing.T) {
+	for asksForMemory, want := range map[bool]string{false: "00000002", true: "<100 Idle Heartbeat>"} {
+		f := newFixture(t)
+		f.createStream(orders())
+		f.createConsumer("ORDERS", server.ConsumerConfig{
+			Name: "keys", DeliverSubject: "deliver.here", AckPolicy: server.AckNone, FlowControl: true, Heartbeat: time.Minute, Replicas: 1,
+			MemoryStorage: asksForMemory, DeliverPolicy: server.DeliverNew,
+		})
+		f.fill("orders.a", 2)
+		f.take("deliver.here") // as if the leader had died before it sent them
+		f.follow()
+		f.lead()
+		f.wait(2 * time.Second)
+		f.want("deliver.here", want)
+		f.wait(time.Minute)
+		f.want("deliver.here", "<100 Idle Heartbeat>")
+	}
 }
 
 func TestFlowControl(t *testing.T) {

@@ -52,8 +52,10 @@ func (c *consumer) repeatLast(timestamp int64) {
 }
 
 // repeatToWatcher sends a possibly unsent last delivery in place of a heartbeat, and reports whether it has.
+// The watchers of nats.go, which ask for memory storage, get the heartbeat. A needless repeat would make them replace their
+// consumer, and they give up for good if a limit refuses the new one.
 func (c *consumer) repeatToWatcher(now int64) bool {
-	if c.doubtful != c.machine.NextSeq() || !IsOrderedPush(c.config()) {
+	if config := c.config(); c.doubtful != c.machine.NextSeq() || !IsOrderedPush(config) || config.MemoryStorage {
 		return false
 	}
 	c.doubtful = 0
