@@ -47,6 +47,9 @@ func TestARestoredSiteFetchesTheValuesThatItHasForgotten(t *testing.T) {
 		r.isDown = true
 		r.far.HangUp()
 		r.far.Values["site/down/mode"], r.far.Values["site/both/mode"] = "new", "new"
+		r.far.Values["site/later/mode"] = "new" // of a filter that the backup lacks
+		r.far.Filters = append(r.far.Filters, "site/later/#")
+		r.settings.In = append(r.settings.In, mqttlog.Route{Pattern: "site.later.>", From: "site/", QoS: 1})
 		r.lastRestore = 7
 		r.order(mqttlog.ResumeBridge)
 		r.elect(&r.settings)
@@ -54,6 +57,7 @@ func TestARestoredSiteFetchesTheValuesThatItHasForgotten(t *testing.T) {
 		r.run(maxRedialTime)
 		r.expectValue("down/mode", "new")
 		r.expectValue("both/mode", "new")
+		r.expectValue("later/mode", "new")
 		expect(t, "the far value", r.far.Values["site/both/mode"], "new")
 
 		r.far.HangUp()

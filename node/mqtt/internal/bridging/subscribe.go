@@ -190,15 +190,24 @@ func (f *farSubscriber) filterOf(route mqttlog.Route) packet.Filter {
 		filter.NoLocal = true
 		filter.RetainAsPublished = true
 	}
-	at := mqttlog.FindRoute(f.far.Filters, route.Pattern)
 	switch {
-	case f.line.fetches(), at >= 0 && f.far.Filters[at].QoS == mqttlog.Restored:
+	case f.line.fetches(), f.mayHaveForgotten(route):
 	case f.hasWiderFilter(route):
 		filter.RetainHandling = packet.SendNoRetained
 	default:
 		filter.RetainHandling = packet.SendRetainedIfNew
 	}
 	return filter
+}
+
+// mayHaveForgotten reports whether a restore may have taken the retained values of a route from the site. The far session can also
+// have a filter that is newer than the backup.
+func (f *farSubscriber) mayHaveForgotten(route mqttlog.Route) bool {
+	isRestored := func(r mqttlog.Route) bool { return r.QoS == mqttlog.Restored }
+	if at := mqttlog.FindRoute(f.far.Filters, route.Pattern); at >= 0 {
+		return isRestored(f.far.Filters[at])
+	}
+	return slices.ContainsFunc(f.inherited, isRestored)
 }
 
 // endRequest returns the filters of the request in flight, if there is one.
