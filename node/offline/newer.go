@@ -33,13 +33,16 @@ func (t *target) isNewer(stored *server.StoredMsg, line *Line) bool {
 	if b := t.record.blockOf(stored.Sequence); b != nil { // the date of a copy is that of its import
 		return b.Until >= line.logTime()
 	}
-	if t.purged && line.Sequence != 0 && stored.Sequence > line.Sequence { // a purge leaves the sequences, which no clock can falsify
+	if t.hasSequencesOf(line) && stored.Sequence > line.Sequence {
 		return true
 	}
 	// A stream that has lost its end can still have a message that the export no longer has.
 	predatesImport := stored.Sequence <= t.held.last
 	return !(predatesImport && line.Time != nil && stored.Time.Before(*line.Time))
 }
+
+// hasSequencesOf reports whether the stream's sequences can be compared with that of a line. A purge leaves them, and no clock can falsify them.
+func (t *target) hasSequencesOf(line *Line) bool { return t.purged && line.Sequence != 0 }
 
 // hasNewer reports whether a message that matches the filter was written after a line.
 func (i *importer) hasNewer(t *target, line *Line, filter string) (bool, error) {
@@ -58,7 +61,7 @@ func (i *importer) hasNewer(t *target, line *Line, filter string) (bool, error) 
 	}
 	// The last message is a copy, so a newer one can lie before it.
 	passed := max(t.guard.olderUpTo[filter], t.held.original)
-	if line.Time != nil && t.held.time.Before(*line.Time) {
+	if !t.hasSequencesOf(line) && line.Time != nil && t.held.time.Before(*line.Time) {
 		passed = max(passed, t.held.last)
 	}
 	for passed < last.Sequence {

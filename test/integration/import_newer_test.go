@@ -143,6 +143,18 @@ func TestAnImportKeepsNewerMessagesAndReplacesOlderOnes(t *testing.T) {
 		r.want(purgeImport, nil, "1 skipped because")
 		r.wantPayloads("new")
 	})
+	t.Run("a copy hides the message from after the clocks were set back", func(t *testing.T) {
+		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "HIDDEN"})
+		for i, value := range []string{"1", "2"} {
+			r.write("k", value)
+			r.lose("k", value, retained)
+			r.lines[i].Sequence, r.lines[i].Time = uint64(i+1), new(time.Now().Add(time.Hour))
+		}
+		must(t, r.stream.Purge(r.ctx))
+		r.write("k", "new")
+		r.want(purgeImport, nil, "2 messages imported")
+		r.wantPayloads("new 1 2")
+	})
 	t.Run("a rollup removes older messages", func(t *testing.T) {
 		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "OLDER"})
 		r.write("a", "old")
