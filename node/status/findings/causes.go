@@ -49,7 +49,7 @@ func (m *MQTT) nameBusiestTopic(c MQTTClient) string {
 type LoweredLimits struct {
 	// These have, because other data on a RAM disk takes the memory budget.
 	Retained, Sessions, Queues bool
-	// QueuesByStore says that the store has lowered the bytes that the settings grant to the queues, and that these use half of the rest.
+	// QueuesByStore says that the store has lowered the limit of the queues, and that they use at least half of this limit.
 	QueuesByStore bool
 	// Largest holds most of the budget. It may be of another account.
 	Largest holder.Holder
