@@ -426,6 +426,7 @@ func TestDirectConsumersAreHidden(t *testing.T) {
 		e := s.listen("to." + s.name)
 		s.createConsumer(object{"durable_name": nil, "name": "D", "direct": true, "deliver_subject": "to." + s.name, "ack_policy": "none"})
 		delete(s.told[len(s.told)-1].Fields, "header Nats-Stream-Identity 0")
+		delete(s.told[len(s.told)-1].Fields, "header Holdfast-Unguarded 0") // only a copy asks for such a consumer
 		s.ask(s.name+".x", "message")
 		s.note("delivered", len(e.hear(1)))
 		s.until("CONSUMER.LIST."+s.name, nil, func(a *answer) bool { return a.text("total") == "1" })
