@@ -10,6 +10,7 @@ import (
 
 	"holdfast/internal/mqtt/mqttlog"
 	"holdfast/internal/mqtt/topictree"
+	"holdfast/internal/sites/sitelink"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/embedding/natsembed"
@@ -59,7 +60,7 @@ func visibleBreaks(cfg *config.Config, sessions []nodestatus.Session) (notes []s
 	closed := consumersClosedToReaders(cfg)
 	reserved := slices.DeleteFunc(slices.Clone(closed), func(consumer string) bool { return !strings.HasPrefix(consumer, "*/") })
 	collects := slices.ContainsFunc(cfg.Sites, func(s config.Site) bool { return len(s.Collect) > 0 })
-	mirrorsBucket := cfg.Hub != nil && slices.ContainsFunc(cfg.Hub.Mirrors, func(m config.Mirror) bool { return isBucket(m.Stream) })
+	mirrorsBucket := cfg.Hub != nil && slices.ContainsFunc(cfg.Hub.Mirrors, func(m config.Mirror) bool { return sitelink.IsBucket(m.Stream) })
 	for _, b := range []struct {
 		applies bool
 		note    string
@@ -101,11 +102,6 @@ func visibleBreaks(cfg *config.Config, sessions []nodestatus.Session) (notes []s
 // takesPushedJobs reports whether a user may have acks that only its rights to read or to consume allow.
 func takesPushedJobs(u config.User) bool {
 	return len(u.Subscribe) > 0 && len(u.Consume)+len(u.Read) > 0
-}
-
-// isBucket reports whether a stream's name is that of a key-value bucket or an object store.
-func isBucket(stream string) bool {
-	return strings.HasPrefix(stream, "KV_") || strings.HasPrefix(stream, "OBJ_")
 }
 
 // firstFew keeps a note short at a site with thousands of names.

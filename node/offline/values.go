@@ -7,12 +7,13 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/sites/sitelink"
 )
 
 // hasValues reports whether an old message behind a newer one of its subject would falsify a key, a counter or an object.
 func (t *target) hasValues() bool {
-	isBucket := strings.HasPrefix(t.name, "KV_") || strings.HasPrefix(t.name, "OBJ_")
-	return isBucket || t.config.MaxMsgsPerSubject == 1 || t.config.AllowMsgCounter
+	return sitelink.IsBucket(t.name) || t.config.MaxMsgsPerSubject == 1 || t.config.AllowMsgCounter
 }
 
 // protectsSubjects reports whether an old message must not come behind a newer one of its subject.
