@@ -217,7 +217,8 @@ func cutTokens(subject string, count int) (first, rest string) {
 		if subject[at] != '.' {
 			continue
 		}
-		if count--; count == 0 {
+		count--
+		if count == 0 {
 			return subject[:at], subject[at+1:]
 		}
 	}
