@@ -301,10 +301,23 @@ func TestABackoffStepOfZero(t *testing.T) {
 		s.filled(1, object{"max_deliver": 4, "backoff": []int{2 * second, 0}})
 		start := time.Now()
 		s.pull(object{"batch": 3, "expires": 20 * second}).get(3)
+		s.omitConsumerSequences(2)
 		// The test of the same name in node/machine has the upper bound, in virtual time.
 		s.note("not before two steps", time.Since(start) >= 2*servers.Shortest(2*time.Second))
 		s.delete()
 	})
+}
+
+// omitConsumerSequences takes the consumer sequence out of the reply subjects of the last redeliveries. If the commit of
+// a redelivery takes half a second, Holdfast gives the message back and delivers it with the next sequence.
+func (s *session) omitConsumerSequences(redeliveries int) {
+	const position = 6
+	for _, delivery := range s.told[len(s.told)-redeliveries:] {
+		if tokens := strings.Split(delivery.Fields["reply"], "."); len(tokens) > position {
+			tokens[position] = "sequence"
+			delivery.Fields["reply"] = strings.Join(tokens, ".")
+		}
+	}
 }
 
 // TestAClientThatIsGone has a request without a client among those that wait. A consumer
