@@ -4,17 +4,16 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/mqtt/natsmap"
 )
 
 // An import with Choice.Add puts old messages behind newer ones. They must neither override these nor push them out.
 
-const (
-	// A message counts against max_bytes with these bytes beside its own.
-	messageOverheadBytes, headerOverheadBytes = 30, 4
-	// retainField makes the sites and bridges that copy a message retain it for MQTT clients.
-	retainField = "Mqtt-Retain"
-	anySubject  = ">"
-)
+// A message counts against max_bytes with these bytes beside its own.
+const messageOverheadBytes, headerOverheadBytes = 30, 4
+
+const anySubject = ">"
 
 // guard is what an import has learned about the newer messages of a stream.
 type guard struct {
@@ -127,7 +126,7 @@ func (i *importer) dropOverridingHeaders(t *target, line *Line, m *nats.Msg) err
 		}
 		return err
 	}
-	if err := dropIfNewer(retainField, m.Subject); err != nil {
+	if err := dropIfNewer(natsmap.FieldRetain, m.Subject); err != nil {
 		return err
 	}
 	removesAll := m.Header.Get(server.JSMsgRollup) == server.JSMsgRollupAll

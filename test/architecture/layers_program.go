@@ -9,7 +9,7 @@ var programLayers = map[string]layer{
 		"internal/mosquitto/conf", "internal/mqtt/mqttlog", "internal/host/beacon", "internal/natsfile", "internal/host/mounts", "internal/host/ports", "internal/host/timetext", "internal/host/sitepath", "internal/tomltext", "node/serving/definition", "node/machine", "internal/sites/sitelink", "internal/sites/sitereport", "internal/host/shell", "internal/stan/stanmap", "internal/host/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/host/bitrot": {},
 	"node/demo":            {imports: []string{"internal/host/bitrot", "internal/host/ports", "node", "node/config"}},
-	"node/offline":         {imports: []string{"internal/feature", "internal/host/usertext", "internal/host/timetext", "internal/header", "internal/sites/sitelink", "node/recovery/archive", "node/recovery/archive/objects", "node/recovery/backup", "node/recovery/recorder", "node/config", "node/machine", "protocol", "wal"}},
+	"node/offline":         {imports: []string{"internal/feature", "internal/host/usertext", "internal/host/timetext", "internal/header", "internal/mqtt/natsmap", "internal/sites/sitelink", "node/recovery/archive", "node/recovery/archive/objects", "node/recovery/backup", "node/recovery/recorder", "node/config", "node/machine", "protocol", "wal"}},
 	"":                     {imports: []string{"cli"}}, // main
 	"cli": {imports: []string{
 		"internal/natsfile", "internal/host/usertext",

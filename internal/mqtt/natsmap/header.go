@@ -157,8 +157,10 @@ func QoS(header []byte) (qos byte, fromDevice bool) {
 	return value[0] - '0', true
 }
 
-// retainedLine says that a device has set the flag RETAIN.
-const retainedLine = "Mqtt-Retain: 1" + crlf
+// FieldRetain says that a device has set the flag RETAIN. The sites and bridges that copy such a message retain it too.
+const FieldRetain = "Mqtt-Retain"
+
+const retainedLine = FieldRetain + ": 1" + crlf
 
 // MarkRetained adds the flag RETAIN to a result of [AppendHeader], which it may overwrite.
 func MarkRetained(header []byte) []byte {

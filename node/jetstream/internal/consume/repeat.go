@@ -13,7 +13,7 @@ import (
 // take long. A heartbeat does not help: that of a pull request has no sequence, and nats.js ends a
 // listing at that of a watcher. So the next leader sends the last delivery again. A client that missed only
 // this message accepts it. Any other client finds it out of order, and asks for the messages after the
-// last one that it got.
+// last one that it got. The watchers of nats.go are the exception; see repeatToWatcher.
 
 // repeatedFor is how long before the end of the log a delivery may still be unsent.
 const repeatedFor = int64(2 * time.Second)
