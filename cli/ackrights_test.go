@@ -212,3 +212,31 @@ func TestAUserResumesAStalledConsumerOfAHubAfterARestartOfItsLeaf(t *testing.T) 
 		})
 	})
 }
+
+func TestTheLogNamesTheRemedyForARefusedAck(t *testing.T) {
+	t.Parallel()
+	withEachHubAndForm(t, func(t *testing.T, hub *station, leafs, flag string) {
+		hub.addJobs("hub", 1)
+		job := hub.nextJob()
+		leaf := startLeafWithUsers(t, hub, leafs, flag, map[string]string{"worker": "consume = ['JOBS/worker']"})
+		worker := leaf.as("worker").js.Conn()
+		leaf.must(worker.Publish(job.Reply(), nil))
+		leaf.must(worker.Flush())
+		remedy := "$JS.ACK.hub.*.JOBS.worker.>"
+		if flag == ackForms["short"] {
+			remedy = "$JS.ACK.JOBS.worker.>"
+		}
+		equal(t, "the lines with the remedy", leaf.node.Log.Count(remedy), 1)
+	})
+}
+
+func TestTheLogIsSilentOnAShortAckForTheOwnCluster(t *testing.T) {
+	t.Parallel()
+	leafs, flag := stationAddress(t), ackForms["short"]
+	hub := startNATSStation(t, flag+fmt.Sprintf("jetstream { domain: hub }\nleafnodes { listen: %q }", leafs)).connect()
+	hub.addJobs("hub", 1)
+	leaf := startLeafWithUsers(t, hub, leafs, flag, map[string]string{"worker": "consume = ['JOBS/worker']"})
+	leaf.addJobs("north", 1)
+	leaf.must(leaf.as("worker").nextJob().DoubleAck(t.Context()))
+	equal(t, "the refusals", leaf.node.Log.Count("refused an ack"), 0)
+}

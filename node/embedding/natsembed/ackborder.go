@@ -97,18 +97,19 @@ func (b *ackBorder) mayLeadOut(subject string) bool {
 }
 
 // check confines a user's response to this cluster, unless it may leave. The subject must pass mayLeadOut.
-// The error is for a response that was meant for another domain.
+// The error is for a response that was meant for another cluster. In the short form, only the subscriptions show that.
 func (b *ackBorder) check(from natsprivate.Sender, u *rights.User, subject string) error {
 	to := targetOf(subject)
 	if u.Lists(subject) || b.mayPull(u, to) || b.hasDelivered(to, u) {
 		return nil
 	}
-	from.Confine(subject, b.leafCluster)
-	if domain := to.domain(); domain != "" && domain != cmp.Or(b.domain, "_") {
-		return fmt.Errorf("user %s may not respond to a consumer of another cluster that has delivered nothing to it at this node; "+
-			"add %.200q to the user's publish", u.Name, to.prefix+domain+".*."+to.names+".>")
+	isStranded := from.Confine(subject, b.leafCluster)
+	domain := to.domain()
+	if namesOtherDomain := domain != "" && domain != cmp.Or(b.domain, "_"); !namesOtherDomain && !isStranded {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("user %s may not respond to a consumer of another cluster that has delivered nothing to it at this node; "+
+		"add %.200q to the user's publish", u.Name, to.filter())
 }
 
 // mayPull reports whether a user's publish list names the pull requests of a consumer in another domain.
@@ -199,6 +200,14 @@ func targetOf(subject string) (to responseTarget) {
 func (to responseTarget) domain() string {
 	domain, _, _ := strings.Cut(to.scope, ".")
 	return domain
+}
+
+// filter returns a permission for these responses.
+func (to responseTarget) filter() string {
+	if to.scope == "" {
+		return to.prefix + to.names + ".>"
+	}
+	return to.prefix + to.domain() + ".*." + to.names + ".>"
 }
 
 // withoutStoredSubject returns the reply subject that a client sees. Between servers, @ and the subject of the stored message follow

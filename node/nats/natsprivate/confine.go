@@ -2,7 +2,6 @@ package natsprivate
 
 import (
 	"reflect"
-	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -12,41 +11,66 @@ import (
 // may call it, before anybody has called RouteTo.
 //
 // Another server passes a routed message to its leaf nodes. So the message takes a route only for a link of the node at its end.
-func (s Sender) Confine(subject, own string) {
+//
+// It reports whether the message is stranded: a subscription that leads out wanted it, and none of the node's own links does.
+func (s Sender) Confine(subject, own string) (isStranded bool) {
 	client := reflect.NewAt(layout().client, s.client)
 	// The server is walking through this result. The accounts cache none, so it belongs to this sender alone.
 	results := *field[map[string]*server.SublistResult](client, "in", "results")
 	matched := results[subject]
 	if matched == nil {
-		return
+		return false
 	}
 	delete(results, subject)            // the next message on this subject may be free to leave
 	open(client, "in", "rts").SetLen(0) // the server may have passed some subscriptions to > before the inspector
 
-	leadsOut := func(sub reflect.Value) bool {
-		switch owner := open(sub, "client"); kindOf(owner) {
-		case server.LEAF:
-			return !isOwnLink(owner)
-		case server.ROUTER:
-			return text(sub, "origin") != own
-		}
-		return false
-	}
+	var isWithheld, reachesOwn bool
 	for _, sub := range open(matched, "psubs").Seq2() {
-		if leadsOut(sub) {
+		switch destinationOf(sub, own) {
+		case outside:
 			sub.Set(skipped())
+			isWithheld = true
+		case ownLink:
+			reachesOwn = true
 		}
 	}
 	for _, group := range open(matched, "qsubs").Seq2() {
-		var members []reflect.Value
+		var leadsOut, leadsToOwn, isIntercepted bool
 		for _, sub := range group.Seq2() {
-			members = append(members, sub)
+			to := destinationOf(sub, own)
+			leadsOut = leadsOut || to == outside
+			leadsToOwn = leadsToOwn || to == ownLink
+			isIntercepted = isIntercepted || isInspector(sub)
 		}
 		// The server prefers a member that Intercept has added to those behind leaf connections.
-		if slices.ContainsFunc(members, leadsOut) && !slices.ContainsFunc(members, isInspector) {
+		if leadsOut && !isIntercepted {
 			group.SetZero()
+			isWithheld = true
+		} else if leadsToOwn || isIntercepted {
+			reachesOwn = true
 		}
 	}
+	return isWithheld && !reachesOwn
+}
+
+// destination is where a subscription leads.
+type destination int
+
+const (
+	localClient destination = iota
+	ownLink                 // of this node or of another member
+	outside
+)
+
+func destinationOf(sub reflect.Value, own string) destination {
+	owner := open(sub, "client")
+	switch kind := kindOf(owner); {
+	case kind == server.LEAF && isOwnLink(owner), kind == server.ROUTER && text(sub, "origin") == own:
+		return ownLink
+	case kind == server.LEAF, kind == server.ROUTER:
+		return outside
+	}
+	return localClient
 }
 
 // Destination returns the subject by which the server routes the present message. For a delivery of a consumer, an inspector gets
