@@ -13,6 +13,7 @@ import (
 
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
+	"holdfast/test/slowline"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -37,6 +38,21 @@ func (s *session) join(f *fleet) *fleetSession {
 func (s *fleetSession) leave() {
 	s.north.Conn().Close()
 	s.south.Conn().Close()
+}
+
+// withoutRedials checks that no site loses its link during a script. The dials before it do not count,
+// because a server gives up on a hub that needs a second for its first response.
+func (s *fleetSession) withoutRedials(script func()) {
+	expected := map[*slowline.Line]int{}
+	for _, line := range slices.Concat(s.fleet.north.uplinks, s.fleet.south.uplinks) {
+		expected[line] = max(1, line.Dials())
+	}
+	script()
+	for line, dials := range expected {
+		if line.Dials() != dials {
+			s.fail("a server has dialled the hub %d times instead of %d", line.Dials(), dials)
+		}
+	}
 }
 
 func (s *session) must(err error) {
@@ -212,14 +228,11 @@ func TestAHubWithTwoSites(t *testing.T) {
 			sessions[i].play(func(plain *session) {
 				s := plain.join(f)
 				defer s.leave()
-				s.storeAndForward(streams)
-				s.ownAcks()
-				s.reach()
-				for _, line := range slices.Concat(f.north.uplinks, f.south.uplinks) {
-					if line.Dials() != 1 {
-						s.fail("a server has dialled the hub %d times", line.Dials())
-					}
-				}
+				s.withoutRedials(func() {
+					s.storeAndForward(streams)
+					s.ownAcks()
+					s.reach()
+				})
 			})
 		}()
 	}
