@@ -14,7 +14,7 @@ import (
 
 // eachKeptRelease runs a test for each release whose site directories are kept.
 func eachKeptRelease(t *testing.T, test func(t *testing.T, edge, north string)) {
-	for _, release := range []string{"0.5", "0.6", "0.7", "0.8", "0.9", "0.9-rsa", "1.0", "1.1"} {
+	for _, release := range []string{"0.5", "0.6", "0.7", "0.8", "0.9", "0.9-rsa", "1.0", "1.1", "2.0"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			edge, north := sitesOfRelease(t, release)

@@ -60,7 +60,7 @@ func (w *world) fileOf(m *model, name string) []byte {
 
 // eachDeployedSite runs a test on the site of each release. The clock of synctest keeps the certificates from growing old.
 func eachDeployedSite(t *testing.T, test func(t *testing.T, w *world)) {
-	for _, release := range []string{"0.5", "0.6", "0.7", "0.8", "0.9", "1.0", "1.1"} {
+	for _, release := range []string{"0.5", "0.6", "0.7", "0.8", "0.9", "1.0", "1.1", "2.0"} {
 		t.Run(release, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { test(t, deployedByRelease(t, release)) })
 		})
