@@ -168,9 +168,9 @@ func TestARestoredShopGivesItsDevicesOnlyWhatHasNotReachedIt(t *testing.T) {
 		s.site.reboot(second)
 		s.setDown(false)
 		s.command("b")
-		s.want("a defrost -18 away b", "a defrost -18 away b")
+		s.want("a defrost -18 away b", "a defrost -18 -18 away b")
 		s.await(s.unequalBuckets)
-		s.wantCounts(0, 2)
+		s.wantCounts(0, 1)
 
 		panel := s.site.addDevice(&device{id: "panel", version: packet.V5, filter: packet.Filter{Filter: "commands/#", QoS: 1}})
 		s.await(func() string { return differs("a new subscriber", panel.payloads(), "-18") })
@@ -200,11 +200,55 @@ func TestADeviceThatHasGotTheSettingOfABackupEndsWithTheNewestOne(t *testing.T) 
 		want("-10")
 		s.store("commands.valve", "Mqtt-Retain: 1\r\n", "open") // it is new, so it goes live, and only once
 		s.setDown(false)
-		want("-10 open -18")
+		want("-10 -15 -18 open")
 		retain("-20")
-		want("-10 open -18 -20")
-		s.want("a -10 -15 defrost -18 open -20", "a -10 -15 defrost -18 open -20") // the valve has not subscribed again
+		want("-10 -15 -18 open -20")
+		s.want("a -10 -15 defrost -18 open -20", "a -10 -15 defrost -18 -15 -18 open -20") // the valve has not subscribed again
 	})
+}
+
+// The backup has "old" in the queue of one device, and the other gets it as a retained message.
+func TestASleepingDeviceEndsWithTheNewestSettingAfterARestore(t *testing.T) {
+	for name, newest := range map[string]string{"replaced": "new", "cleared": ""} {
+		t.Run(name, func(t *testing.T) {
+			eachShop(t, func(s *shop) {
+				retain := func(value string) { s.store("commands.limit", "Mqtt-Retain: 1\r\n", value) }
+				join := func(id string, version packet.Version) *device {
+					d := s.site.addDevice(&device{id: id, version: version, persistent: true, filter: packet.Filter{Filter: "commands/#", QoS: 1}})
+					s.runUntil(20*second, func() bool { return d.subscribed })
+					s.pass(2 * second)
+					d.off = true
+					d.hangUp()
+					s.pass(second)
+					return d
+				}
+				wake := func(d *device, want ...string) {
+					d.got, d.off = nil, false
+					d.reconnect()
+					s.await(func() string { return differs(d.id, d.payloads(), strings.Join(want, " ")) })
+				}
+				sleepy := join("sleepy", packet.V311)
+				retain("old")
+				s.want("a old", "a old")
+				s.pass(2 * second)
+				s.site.backUp()
+				s.command("defrost")
+				retain(newest)
+				s.want("a old defrost "+newest, "a old defrost "+newest)
+
+				s.setDown(true)
+				s.site.restoreBackup(5 * second)
+				fresh := join("fresh", packet.V5)
+				s.await(func() string { return differs(fresh.id, fresh.payloads(), "old") })
+				s.setDown(false)
+				s.command("b")
+				s.want("a old defrost "+newest+" b", "a old defrost "+newest+" "+newest+" b")
+				wake(sleepy, "old", newest, "b")
+				wake(fresh, newest, "b")
+				s.wantCounts(0, 1)
+			})
+		})
+	}
 }
 
 func TestARestoredShopGivesItsDevicesOnlyLaterCommandsIfItsHubCannotTell(t *testing.T) {

@@ -163,10 +163,6 @@ func (h *host) followValue(e *machine.MQTTEvent, timestamp int64) {
 	if m == nil {
 		return
 	}
-	if e.Has(mqttlog.Held) {
-		h.followHeldValue(m)
-		return
-	}
 	if !e.Has(mqttlog.Live) {
 		h.followLateCopy(m)
 		return

@@ -41,7 +41,6 @@
 //	acks.go       the responses to those messages
 //	retained.go   the retained messages for a new subscription
 //	current.go    a new subscription ends with the current value
-//	restored.go   that also holds after a restore of the site
 //	replies.go    the responses of NATS clients to a device's request, and those of devices
 //	peers.go      the retained messages of other clusters
 //	fileterms.go  the limits of a listener of mqtt.include

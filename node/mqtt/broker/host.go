@@ -49,7 +49,6 @@ type host struct {
 	matcher     matcher
 	order       order
 	current     currentValues
-	corrections corrections
 	barrier     willBarrier
 	store       storeReader
 	copies      liveCopies

@@ -257,7 +257,6 @@ func (h *host) tick() {
 	h.sentAway.forgetOld(h.ticks)
 	h.tickOrder()
 	h.tickCopies()
-	h.tickCorrections()
 	h.tickBarrier()
 	h.tickSystem()
 	h.watches.PassSecond()

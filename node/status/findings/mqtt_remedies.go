@@ -44,7 +44,7 @@ var mqttRemedies = map[mqttlog.Cause]func(*MQTT, *MQTTLoss) string{
 		"`holdfast losses` names the last message"),
 	mqttlog.Unqueued: always("these messages of NATS programs have crossed the bridge only while its line was up; let a stream with " +
 		"the retention limits and no subject transform store them, or give their topics QoS 0 in the bridge"),
-	mqttlog.BeforeRestore: always("the site has stored these messages, and has updated its retained values, which bridges and new subscriptions get; " +
+	mqttlog.BeforeRestore: always("the site has stored these messages, and none of them was retained; " +
 		"a device that was offline, or whose site was cut off, may never have got them, so publish again at the hub what is still needed"),
 	mqttlog.ClientRejected: always("correct the quota or the policy of the client, whose last reason `holdfast losses` names; " +
 		"MQTT forbids sending such a message again"),

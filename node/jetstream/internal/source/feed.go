@@ -63,7 +63,7 @@ func (f *fetcher) fedPublishOf(m machine.Message, qos byte, o *machine.Origin) *
 	default:
 		return nil
 	}
-	if f.isHeld(o) {
+	if f.isHeld(o) && !c.Has(mqttlog.Retain) { // hold.go says why a retained message passes
 		c.Flags |= mqttlog.Held
 		c.Flags &^= mqttlog.Live | mqttlog.QueueCopy
 	}

@@ -13,6 +13,9 @@ import (
 // the site. If the hub cannot tell, they get only the commands from after its first start. A mirror that has stopped
 // below feature.RestoredMirrors gives them none of its backlog.
 //
+// A retained message is never held, and neither is a clearing. The backup may have given a device an older value, from a session's
+// queue or at a subscription. The site cannot know which message of a topic is the last, so the device gets all of them in order.
+//
 // The machine begins a hold in both cases. The leader notes the time, and asks the hub how far the site has ever come. That floor
 // is a sequence of one history. Each shift replaces it with the floor of the new history, however much later that comes. The
 // time stands in if the hub has commands from before its own restore, and does not know whether they have reached the site.
@@ -75,7 +78,7 @@ func (f *fetcher) holdEnd() int64 {
 	return f.stream.Course().Hold.Since
 }
 
-// isHeld reports whether MQTT clients must not get a message of the origin.
+// isHeld reports whether the hold covers a message of the origin. MQTT clients then get it only if it is retained.
 func (f *fetcher) isHeld(o *machine.Origin) bool {
 	if end := f.holdEnd(); end != 0 {
 		return f.set.Node.Now()-f.ageOf(o.Stamp) < end
