@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"fmt"
+	"os"
+
 	"github.com/spf13/cobra"
 
 	"holdfast/internal/mqtt/bridge"
@@ -38,6 +41,10 @@ func bridgeCommand(action mqttlog.BridgeAction, short string) *cobra.Command {
 	case 0:
 		word = "letters"
 		cmd.Flags().BoolVar(&request.AsJSON, "json", false, "print a line of JSON for each, with its whole payload in base64")
+	case mqttlog.ResumeBridge:
+		cmd.Long = `Let a bridge connect after a restore. Its old backlog can replace newer retained
+values at the far side. If it has one, the command warns, and asks on a terminal.`
+		request.Confirm = confirmUnlessScripted(cmd)
 	case mqttlog.DiscardLetters:
 		request.Confirm = confirmFlag(cmd)
 		cmd.Flags().BoolVar(&allRefused, "refused", false, "also delete the messages of refused topics and of removed filters")
@@ -56,4 +63,16 @@ func bridgeCommand(action mqttlog.BridgeAction, short string) *cobra.Command {
 	})
 	prepare(cmd)
 	return cmd
+}
+
+// confirmUnlessScripted is confirmFlag for a command that scripts run without --yes. They get only the warning.
+func confirmUnlessScripted(cmd *cobra.Command) func(risk string) bool {
+	confirm := confirmFlag(cmd)
+	return func(risk string) bool {
+		if in, isFile := cmd.InOrStdin().(*os.File); isFile && isTerminal(in) && isTerminal(cmd.OutOrStdout()) {
+			return confirm(risk)
+		}
+		fmt.Fprintln(cmd.OutOrStdout(), risk)
+		return true
+	}
 }

@@ -141,7 +141,8 @@ func TestAnOperatorLooksAfterABridge(t *testing.T) {
 	expect(t, "reload"+file, 0)
 	expect(t, "bridges resend cloud"+file, 0)
 	expect(t, "sessions delete --absent 0s --yes"+file, 0, "nothing was deleted")
-	expect(t, "bridges resume cloud"+file, 0)
+	s.awaitStatus("may have sent its backlog already")
+	expect(t, "bridges resume cloud"+file, 0, "will replace the far side's value", "the bridge may connect")
 	s.awaitFar("north/sensors/a=" + large)
 	s.far.With(func(b *farbroker.Broker) {
 		equal(t, "the passwords", fmt.Sprintf("%s %s", b.Logins[0].Password, b.Logins[len(b.Logins)-1].Password), bridgePassword+" renewed")

@@ -29,10 +29,18 @@ type Status struct {
 	// SpaceSeconds is how long the queues' free space lasts if the backlog grows as it has so far. It is nil without such a rate.
 	// It ignores the limits of the streams that hold the backlog.
 	SpaceSeconds *int64 `json:"space_seconds,omitempty"`
+	// MayOverwrite is set while the bridge waits after a restore with messages to send. See OverwriteRisk.
+	MayOverwrite bool `json:"may_overwrite,omitempty"`
 
 	// Problems need an operator. Each is a sentence with its remedy.
 	Problems []string `json:"problems,omitempty"`
 }
+
+// OverwriteRisk follows the name of a bridge with MayOverwrite. A site cannot know what it has sent after its backup.
+// Deleting the bridge's session is no remedy, because a new session sends all of the site's retained values.
+const OverwriteRisk = "may have sent its backlog already, after the backup. It will send it again, " +
+	"and each retained message in it will replace the far side's value, even a newer one. " +
+	"To keep a newer value, read it at the far side, and publish it as retained at this site before you resume the bridge"
 
 // String sums the status up in one line, without its problems.
 func (s *Status) String() string {
@@ -65,7 +73,7 @@ type Request struct {
 	Name    string
 	Action  mqttlog.BridgeAction
 	AsJSON  bool
-	Confirm func(risk string) bool // for mqttlog.DiscardLetters and mqttlog.DiscardRefused
+	Confirm func(risk string) bool // for mqttlog.DiscardLetters, mqttlog.DiscardRefused and mqttlog.ResumeBridge
 }
 
 // Orders has the actions that an operator can ask for, with their routes at the monitor.

@@ -66,6 +66,37 @@ func TestARestoredSiteFetchesTheValuesThatItHasForgotten(t *testing.T) {
 	}
 }
 
+func TestTheRemedyForTheBacklogOfABackupKeepsANewerFarValue(t *testing.T) {
+	for _, version := range []packet.Version{packet.V5, packet.V311} {
+		for qos := range byte(2) {
+			r := newRetainingRig(t, version)
+			r.settings.TryPrivate = true
+			r.reload()
+			r.run(maxRedialTime)
+			retain := func(value string) {
+				r.sensor.send(withRetain(publishPacket("both/mode", value, qos, nil)), withRetain(publishPacket("up/mode", value, qos, nil)))
+				r.run(5 * time.Second)
+			}
+			r.isDown = true
+			r.far.HangUp()
+			retain("old")
+			r.far.Values["site/both/mode"], r.far.Values["site/up/mode"] = "new", "new" // the site had sent these after its backup
+			r.lastRestore = 7
+			r.elect(&r.settings)
+			r.isDown = false
+			r.run(maxRedialTime)
+			r.expectProblem("publish it as retained at this site before you resume")
+
+			retain("new")
+			r.order(mqttlog.ResumeBridge)
+			r.run(maxRedialTime)
+			r.expectValue("both/mode", "new")
+			expect(t, "the far values", r.far.Values["site/both/mode"]+" "+r.far.Values["site/up/mode"], "new new")
+			r.expectProblem("")
+		}
+	}
+}
+
 func TestAReturnToAnAddressBringsNoOldValueBack(t *testing.T) {
 	for _, isOneBroker := range []bool{false, true} {
 		r := newBlockRig(t, packet.V311, 1)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,6 +20,8 @@ func RequestBridges(w io.Writer, monitor string, r bridge.Request) error {
 	switch {
 	case err != nil:
 		return err
+	case r.Action == mqttlog.ResumeBridge && !confirmResume(status.Bridges, r):
+		return ErrDeclined
 	case r.Action != 0:
 		return orderBridge(w, monitor, r)
 	case r.Name != "":
@@ -37,6 +40,12 @@ func RequestBridges(w io.Writer, monitor string, r bridge.Request) error {
 	}
 	_, err = fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err
+}
+
+// confirmResume asks only if the bridge could overwrite values of the far side.
+func confirmResume(bridges []bridge.Status, r bridge.Request) bool {
+	isAtRisk := slices.ContainsFunc(bridges, func(b bridge.Status) bool { return b.Name == r.Name && b.MayOverwrite })
+	return !isAtRisk || r.Confirm == nil || r.Confirm("The bridge "+r.Name+" "+bridge.OverwriteRisk+".")
 }
 
 func printLetters(w io.Writer, monitor string, r bridge.Request) error {

@@ -95,6 +95,11 @@ func (d *dialer) status() bridge.Status {
 	case d.awaitsOperator():
 		status.Reason = "it waits after a restore"
 		complain(&status, "waits, because the cluster was restored: unless this is a drill, run `holdfast bridges resume %s`", shell.Quote(name))
+		// A retained value with QoS 0 waits outside the backlog.
+		status.MayOverwrite = !d.settings.NoRetain && (status.Backlog > 0 || len(s.Bridge.Unconfirmed) > 0)
+		if status.MayOverwrite {
+			complain(&status, "%s", bridge.OverwriteRisk)
+		}
 	default:
 		status.Reason = cmp.Or(d.reason, "it is dialling")
 		status.DownSeconds = d.downSeconds()
