@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/header"
+	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/sites/sitelink"
 )
 
@@ -44,7 +45,7 @@ type Choice struct {
 	Account string // "": the only one that the export has; "$G" is the default one
 	Stream  string // "*": all but those of MQTT sessions and of the sites' reports
 	// Add puts messages behind those that a stream has from elsewhere. It skips a value whose subject has a newer one.
-	// It stops where the stream's limits would discard a newer message.
+	// It stops where the stream's limits would discard a newer message. It removes MQTT's retain flag.
 	Add bool
 	// Purged is Add, and also brings back the messages that a stream has removed.
 	Purged bool
@@ -102,6 +103,8 @@ type importer struct {
 	flying  []flight
 	bytes   int // of the messages in flying
 	sent    int // messages since the records were saved
+
+	retained int // messages with MQTT's retain flag
 
 	// connected outlasts ctx, so that an interrupted import learns and records what it has stored.
 	connected context.Context
@@ -183,6 +186,9 @@ func (i *importer) publish(t *target, line *Line) error {
 	if wrong != nil {
 		t.lose(fmt.Sprintf("message %d has headers that this client cannot send: %v", line.Sequence, wrong))
 		return nil
+	}
+	if m.Header.Get(natsmap.FieldRetain) != "" {
+		i.retained++
 	}
 	t.prepare(m, line.Sequence != 0)
 	if there, err := i.has(t, line, m); err != nil {
@@ -316,6 +322,12 @@ func (i *importer) report() error {
 	}
 	if i.sessions {
 		if _, err := fmt.Fprintln(i.out, "MQTT sessions are not imported: a client is notified that its session is gone, and subscribes again; only a backup brings back the retained messages of the MQTT broker"); err != nil {
+			return err
+		}
+	}
+	if i.retained > 0 {
+		if _, err := fmt.Fprintf(i.out, "%d exported messages have MQTT's retain flag, but an import does not restore retained messages; "+
+			"if a topic lacks its latest value, publish that value again, or clear the topic again\n", i.retained); err != nil {
 			return err
 		}
 	}

@@ -4,8 +4,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"holdfast/internal/mqtt/natsmap"
 )
 
 // An import with Choice.Add puts old messages behind newer ones. They must neither override these nor push them out.
@@ -108,38 +106,32 @@ func (i *importer) keepNewer(t *target, line *Line, m *nats.Msg) (may bool, err 
 	if !t.adds { // the stream has only the earlier lines
 		return true, nil
 	}
-	if err := i.dropOverridingHeaders(t, line, m); err != nil {
+	if err := i.dropOverridingRollup(t, line, m); err != nil {
 		return false, err
 	}
 	return i.reserveSpace(t, line, m)
 }
 
-// dropOverridingHeaders removes the headers with which a message would replace a newer one.
-func (i *importer) dropOverridingHeaders(t *target, line *Line, m *nats.Msg) error {
-	dropIfNewer := func(field, filter string) error {
-		if m.Header.Get(field) == "" {
-			return nil
-		}
-		newer, err := i.hasNewer(t, line, filter)
-		if newer {
-			m.Header.Del(field)
-		}
-		return err
-	}
-	if err := dropIfNewer(natsmap.FieldRetain, m.Subject); err != nil {
-		return err
-	}
-	removesAll := m.Header.Get(server.JSMsgRollup) == server.JSMsgRollupAll
+// dropOverridingRollup removes the header with which a message would replace a newer one.
+func (i *importer) dropOverridingRollup(t *target, line *Line, m *nats.Msg) error {
+	rollup, filter := m.Header.Get(server.JSMsgRollup), m.Subject
+	removesAll := rollup == server.JSMsgRollupAll
 	switch {
+	case rollup == "":
+		return nil
 	case t.purged && (removesAll || !t.protectsSubjects()): // clients go on writing, also after a check
 		m.Header.Del(server.JSMsgRollup)
 		return nil
 	case removesAll:
-		return dropIfNewer(server.JSMsgRollup, anySubject)
+		filter = anySubject
 	case t.hasValues(): // mayAppend has checked the subject
 		return nil
 	}
-	return dropIfNewer(server.JSMsgRollup, m.Subject)
+	newer, err := i.hasNewer(t, line, filter)
+	if newer {
+		m.Header.Del(server.JSMsgRollup)
+	}
+	return err
 }
 
 // reserveSpace reports whether the stream can take a message without discarding a newer one, and counts it otherwise.

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/header"
+	"holdfast/internal/mqtt/natsmap"
 )
 
 // target is a stream that messages are imported into.
@@ -245,6 +246,9 @@ func (t *target) prepare(m *nats.Msg, numbered bool) {
 	}
 	for _, name := range []string{server.JSStreamSource, server.JSScheduler, server.JSScheduleNext, header.Ack} {
 		delete(m.Header, name)
+	}
+	if t.adds { // sites and bridges would retain the old value, while this cluster keeps its own
+		delete(m.Header, natsmap.FieldRetain)
 	}
 	if m.Header.Get(server.JSMarkerReason) != "" && !server.IsValidLiteralSubject(m.Subject) {
 		delete(m.Header, server.JSMsgRollup) // it would remove all that the subject matches

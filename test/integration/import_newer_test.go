@@ -9,7 +9,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/mqtt/natsmap"
 	"holdfast/internal/sites/sitelink"
 	"holdfast/node/offline"
 	"holdfast/test/tier"
@@ -59,7 +58,6 @@ func TestAnImportKeepsNewerMessagesAndReplacesOlderOnes(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
 	n := startCluster(t, 1).nodes[0]
-	retained := string(natsmap.MarkRetained([]byte("NATS/1.0\r\n\r\n")))
 	for flag, choice := range map[string]offline.Choice{"add": addImport, "purged": purgeImport} {
 		run := func(name string, config jetstream.StreamConfig, test func(*importTrial)) {
 			t.Run(flag+"/"+name, func(t *testing.T) {
@@ -123,16 +121,6 @@ func TestAnImportKeepsNewerMessagesAndReplacesOlderOnes(t *testing.T) {
 			r.want(choice, nil, "1 messages imported\n")
 			r.wantPayloads("v2")
 		})
-		run("retained messages", jetstream.StreamConfig{}, func(r *importTrial) {
-			r.write("b", "old")
-			r.lose("a", "a1", retained)
-			r.lose("a", "a2", retained)
-			r.lose("b", "b1", retained)
-			r.lose("b", "b2", retained)
-			r.write("a", "new")
-			r.want(choice, nil, "4 messages imported")
-			r.wantPayloads("old new a1 a2 b1* b2*")
-		})
 	}
 	t.Run("the clocks were set back after the purge", func(t *testing.T) {
 		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "KV_CLOCK", MaxMsgsPerSubject: 1})
@@ -144,16 +132,17 @@ func TestAnImportKeepsNewerMessagesAndReplacesOlderOnes(t *testing.T) {
 		r.wantPayloads("new")
 	})
 	t.Run("a copy hides the message from after the clocks were set back", func(t *testing.T) {
-		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "HIDDEN"})
+		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "HIDDEN", MaxMsgs: 2})
 		for i, value := range []string{"1", "2"} {
 			r.write("k", value)
-			r.lose("k", value, retained)
+			r.lose("k", value, "")
 			r.lines[i].Sequence, r.lines[i].Time = uint64(i+1), new(time.Now().Add(time.Hour))
 		}
 		must(t, r.stream.Purge(r.ctx))
 		r.write("k", "new")
-		r.want(purgeImport, nil, "2 messages imported")
-		r.wantPayloads("new 1 2")
+		r.wantError(r.run(purgeImport, 1), errInterrupted, "the import")
+		r.want(purgeImport, offline.ErrIncomplete, "1 MISSING")
+		r.wantPayloads("new 1")
 	})
 	t.Run("a rollup removes older messages", func(t *testing.T) {
 		r := newRestoredTrial(t, n, jetstream.StreamConfig{Name: "OLDER"})
