@@ -101,6 +101,7 @@ func (i *importer) hasForAdd(t *target, line *Line, m *nats.Msg) (bool, error) {
 			}
 		}
 		t.begun, h.last, h.time = true, began.Last, began.Time
+		t.hadOtherExports = false // also if this import has already published earlier lines
 	}
 	if listed, err := i.findListed(t, line, m); listed || err != nil {
 		return listed, err
@@ -203,6 +204,7 @@ func (i *importer) hasUnchanged(t *target, line *Line, m *nats.Msg) (bool, error
 		}
 		if stored != nil && t.matches(stored, m) {
 			h.unchanged = line.Sequence
+			t.guard.protect(line.Sequence)
 			return true, nil
 		}
 	}

@@ -316,6 +316,9 @@ func (i *importer) report() error {
 	missing := 0
 	for _, t := range i.order {
 		missing += t.missing
+		if t.hadOtherExports {
+			fmt.Fprintf(i.out, "warning: stream %s has had an import of other exports; a message that is in both may be stored twice\n", t.name)
+		}
 		if _, err := fmt.Fprintln(i.out, t); err != nil {
 			return err
 		}

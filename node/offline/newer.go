@@ -17,8 +17,16 @@ const anySubject = ">"
 type guard struct {
 	messages, bytes uint64            // that the stream holds, with those that the import has sent
 	discarded       uint64            // the sequence of the last older message that these push out
+	firstExported   uint64            // the lowest sequence under which the stream has a message of the export; 0: none so far
 	olderUpTo       map[string]uint64 // by filter: no message up to this sequence is newer than the current line
 	holdsNewer      *bool             // nil until a limit makes it matter
+}
+
+// protect keeps the limits from discarding a message of the export, which the report counts as present.
+func (g *guard) protect(sequence uint64) {
+	if g.firstExported == 0 || sequence < g.firstExported {
+		g.firstExported = sequence
+	}
 }
 
 // isNewer reports whether a stored message, which may be nil, was written after a line.
@@ -134,7 +142,8 @@ func (i *importer) dropOverridingRollup(t *target, line *Line, m *nats.Msg) erro
 	return err
 }
 
-// reserveSpace reports whether the stream can take a message without discarding a newer one, and counts it otherwise.
+// reserveSpace reports whether the stream can take a message without discarding a newer or an exported one, and counts it otherwise.
+// A stream without newer messages discards as it would have done without the loss.
 func (i *importer) reserveSpace(t *target, line *Line, m *nats.Msg) (bool, error) {
 	g := &t.guard
 	g.messages++
@@ -147,8 +156,8 @@ func (i *importer) reserveSpace(t *target, line *Line, m *nats.Msg) (bool, error
 		if err != nil {
 			return false, err
 		}
-		if first == nil || t.isNewer(first, line) {
-			t.absent = "they would push out newer messages; raise max_msgs or max_bytes, and repeat the import"
+		if first == nil || t.isNewer(first, line) || g.firstExported != 0 && first.Sequence >= g.firstExported {
+			t.absent = "they would push out newer messages, or others of the export; raise max_msgs or max_bytes, and repeat the import"
 			t.lose(t.absent)
 			return false, nil
 		}

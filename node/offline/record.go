@@ -144,9 +144,8 @@ func (i *importer) recordStart(t *target, line *Line) {
 	}
 	if !t.begun {
 		id := lineID(line)
-		if _, repeated := r.Starts[id]; !repeated && len(r.Starts) > 0 {
-			fmt.Fprintf(i.out, "warning: stream %s has had an import of other exports; a message that is in both may be stored twice\n", t.name)
-		}
+		_, repeated := r.Starts[id]
+		t.hadOtherExports = !repeated && len(r.Starts) > 0
 		r.Starts[id] = start{t.held.last, t.held.time}
 		if r.leftOut != "" { // a repetition begins there if the stream has got more subjects
 			r.Starts[r.leftOut] = r.Starts[id]

@@ -36,6 +36,8 @@ type target struct {
 	previous     map[string]uint64 // by subject: the stream's sequence of the last line so far that it has
 	begun        bool              // this import has published here, or has reached the start of an earlier one
 
+	hadOtherExports bool // this import has published here, and has not reached the start of any earlier one
+
 	stored, known, copied, kept, missing int
 	superseded                           int                 // skipped, because their subjects have newer values
 	why                                  string              // the first of the missing ones is

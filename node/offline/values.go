@@ -23,6 +23,7 @@ func (t *target) protectsSubjects() bool {
 
 // noteValue records the sequence under which the stream has the export's current message.
 func (t *target) noteValue(subject string, sequence uint64) {
+	t.guard.protect(sequence)
 	if t.protectsSubjects() {
 		t.previous[subject] = sequence
 	}

@@ -53,6 +53,36 @@ func (r *importTrial) wantPayloads(want string) {
 	check(r.t, "the messages", strings.Join(got, " "), want)
 }
 
+// restoreFirstOfThree exports the messages 1 to 3. The stream has the original of 1, and the newer messages 4 and 5.
+func (r *importTrial) restoreFirstOfThree() {
+	r.write("a", "1")
+	for i, value := range []string{"1", "2", "3"} {
+		r.lose("a", value, "")
+		r.lines[i].Sequence = uint64(i + 1)
+	}
+	original, err := r.stream.GetMsg(r.ctx, 1)
+	must(r.t, err)
+	r.lines[0].Time = &original.Time
+	r.write("a", "4")
+	r.write("a", "5")
+}
+
+func TestAnImportWarnsOnlyOfOtherExports(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	const warning = "has had an import of other exports"
+	r := newRestoredTrial(t, startCluster(t, 1).nodes[0], jetstream.StreamConfig{Name: "S"})
+	r.restoreFirstOfThree()
+	r.want(purgeImport, nil, "2 messages imported, 1 already present\n")
+	must(t, r.stream.DeleteMsg(r.ctx, 1))
+	r.want(purgeImport, nil, "1 messages imported, 2 already present\n")
+	check(t, "a warning for the same export", strings.Contains(r.log.String(), warning), false)
+	r.lines = nil
+	r.lose("a", "other", "")
+	r.want(purgeImport, nil, warning)
+}
+
 func TestAnImportKeepsNewerMessagesAndReplacesOlderOnes(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
@@ -95,6 +125,17 @@ func TestAnImportKeepsNewerMessagesAndReplacesOlderOnes(t *testing.T) {
 				r.write("a", "n")
 				r.want(choice, offline.ErrIncomplete, "2 messages imported, 1 MISSING: they would push out newer messages")
 				r.wantPayloads("n 1 2")
+			})
+		}
+		for name, limits := range map[string]jetstream.StreamConfig{"msgs": {MaxMsgs: 4}, "bytes": {MaxBytes: int64(4 * (30 + len(flag+"an_original_by_bytes.a") + 1))}} {
+			run("an original by "+name, limits, func(r *importTrial) {
+				r.restoreFirstOfThree()
+				r.want(choice, offline.ErrIncomplete, "1 messages imported, 1 already present, 1 MISSING: they would push out")
+				r.wantPayloads("1 4 5 2")
+				r.config.MaxMsgs, r.config.MaxBytes = -1, -1
+				r.widen()
+				r.want(choice, nil, "1 messages imported, 2 already present\n")
+				r.wantPayloads("1 4 5 2 3")
 			})
 		}
 		run("a ring with older messages", jetstream.StreamConfig{MaxMsgs: 2}, func(r *importTrial) {
