@@ -31,6 +31,7 @@
 //	Mqtt-Retain: 1                         the flag RETAIN
 //	Mqtt-Origin: 5f3a90c1                  only if a source could bring the message back; see [WithOrigin]
 //	Mqtt-Waited: 12                        a source adds it to a message that expires; see [Waited]
+//	Mqtt-Expired: 1                        an import adds it to a message that has expired; see [FieldExpired]
 //
 // In a value, and in the name of a user property, these bytes are written as "%" and two hex digits:
 //

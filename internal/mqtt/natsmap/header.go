@@ -15,7 +15,6 @@ const (
 
 	fieldQoS             = "Nmqtt-Pub"
 	fieldPayloadFormat   = "Mqtt-Payload-Format"
-	fieldMessageExpiry   = "Mqtt-Message-Expiry"
 	fieldContentType     = "Mqtt-Content-Type"
 	fieldResponseTopic   = "Mqtt-Response-Topic"
 	fieldCorrelationData = "Mqtt-Correlation-Data"
@@ -40,7 +39,7 @@ func appendProperties(dst []byte, p *packet.Properties) []byte {
 		dst = strconv.AppendUint(dst, uint64(*p.PayloadFormat), 10)
 	}
 	if p.MessageExpiry != nil {
-		dst = append(dst, crlf+fieldMessageExpiry+": "...)
+		dst = append(dst, crlf+FieldMessageExpiry+": "...)
 		dst = strconv.AppendUint(dst, uint64(*p.MessageExpiry), 10)
 	}
 	if p.ContentType != nil {
@@ -99,7 +98,7 @@ func readField(p *packet.Properties, name, value []byte) bool {
 			return false
 		}
 		p.PayloadFormat = new(byte(format))
-	case fieldMessageExpiry:
+	case FieldMessageExpiry:
 		seconds, ok := decimal(value)
 		if !ok || p.MessageExpiry != nil {
 			return false
@@ -170,13 +169,24 @@ func MarkRetained(header []byte) []byte {
 // IsRetained reports whether a header block has the mark of [MarkRetained].
 func IsRetained(header []byte) bool { return bytes.Contains(header, []byte(crlf+retainedLine)) }
 
+const (
+	// FieldMessageExpiry has the message expiry interval, in seconds.
+	FieldMessageExpiry = "Mqtt-Message-Expiry"
+	// FieldExpired says that a message with the interval 0 had expired before it was stored, so no device gets it.
+	// That interval alone lets a message pass during its first second, and Mosquitto reads it as "never".
+	FieldExpired = "Mqtt-Expired"
+)
+
+// HasExpired reports whether a header block has [FieldExpired].
+func HasExpired(header []byte) bool { return natsheader.Value(header, FieldExpired) != nil }
+
 // MessageExpiry returns the message expiry interval that [ReadHeader] would return, without allocating.
 func MessageExpiry(header []byte) (seconds uint32, ok bool) {
 	if isPlain(header) {
 		return 0, false
 	}
 	for s := natsheader.Scan(header); !ok && s.Next(); {
-		if string(s.Name()) == fieldMessageExpiry {
+		if string(s.Name()) == FieldMessageExpiry {
 			seconds, ok = decimal(trimmed(s.Value()))
 		}
 	}

@@ -21,7 +21,8 @@ const (
 	fieldOrigin = "Mqtt-Origin"
 	// fieldBridge names the bridge that has brought a message.
 	fieldBridge = "Mqtt-Bridge"
-	fieldWaited = "Mqtt-Waited"
+	// FieldWaited has the seconds that [Waited] returns.
+	FieldWaited = "Mqtt-Waited"
 
 	qosLineBytes = len(blockStart + "0" + crlf)
 )
@@ -31,7 +32,7 @@ const (
 func Void(header []byte, isOfClient func() bool) {
 	for s := natsheader.Scan(header); s.Next(); {
 		switch name := s.Name(); string(name) {
-		case fieldQoS, FieldLogged, fieldOrder, fieldOrigin, fieldBridge, fieldWaited:
+		case fieldQoS, FieldLogged, fieldOrder, fieldOrigin, fieldBridge, FieldWaited:
 			if !isOfClient() {
 				return
 			}
@@ -140,18 +141,18 @@ func IsBridged(header []byte) bool { return natsheader.Value(header, fieldBridge
 
 // Waited returns the seconds that a message has spent in other streams.
 func Waited(header []byte) (seconds uint32) {
-	seconds, _ = decimal(natsheader.Value(header, fieldWaited))
+	seconds, _ = decimal(natsheader.Value(header, FieldWaited))
 	return seconds
 }
 
 // WithWaited returns a copy of a header block, for which Waited returns the seconds.
 func WithWaited(header []byte, seconds uint32) []byte {
-	return withField(header, fieldWaited, strconv.AppendUint(nil, uint64(seconds), 10))
+	return withField(header, FieldWaited, strconv.AppendUint(nil, uint64(seconds), 10))
 }
 
 // WithExpiry returns a copy of a header block, for which MessageExpiry returns the seconds.
 func WithExpiry(header []byte, seconds uint32) []byte {
-	return withField(header, fieldMessageExpiry, strconv.AppendUint(nil, uint64(seconds), 10))
+	return withField(header, FieldMessageExpiry, strconv.AppendUint(nil, uint64(seconds), 10))
 }
 
 func withField(header []byte, name string, value []byte) []byte {

@@ -99,6 +99,9 @@ func (m *message) timeLeft(now func() int64) (seconds *uint32, isExpired bool) {
 		return nil, false
 	}
 	lifetime := int64(*m.properties.MessageExpiry)
+	if lifetime == 0 && natsmap.HasExpired(m.header) {
+		return new(uint32(0)), true
+	}
 	waited := max(now()-m.born, 0) / int64(time.Second)
 	return new(uint32(max(lifetime-waited, 0))), waited > 0 && waited >= lifetime
 }

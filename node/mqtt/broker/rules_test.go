@@ -74,6 +74,17 @@ func TestACommandExpiresAlthoughADeadConnectionMayHaveCarriedIt(t *testing.T) {
 	r.connect("c", expiresAfter(60)).expect("a=lasting again")
 }
 
+func TestNoDeviceGetsAMessageThatHadExpiredBeforeItWasStored(t *testing.T) {
+	r := newRig(t)
+	stream := r.createStream(server.StreamConfig{Name: "S", Subjects: []string{"a"}, MaxMsgSize: -1}).Incarnation()
+	c := r.connect("c", expiresAfter(60)).listen("a", 1)
+	r.commit(func(b *machine.Batch) {
+		b.Publish(stream, []byte("a"), []byte("NATS/1.0\r\nMqtt-Message-Expiry: 0\r\nMqtt-Expired: 1\r\n\r\n"), []byte("late"))
+		b.Publish(stream, []byte("a"), []byte("NATS/1.0\r\nMqtt-Message-Expiry: 0\r\n\r\n"), []byte("now"))
+	})
+	c.expect("a=now")
+}
+
 func TestFiltersWithOneIdentifierShareOneCopy(t *testing.T) {
 	for _, properties := range []*packet.Properties{nil, expiresAfter(60)} {
 		r := newRig(t)
