@@ -199,6 +199,7 @@ func (i *importer) publish(t *target, line *Line) error {
 	if t.purged {
 		t.dropRecentID(line, m)
 	}
+	t.shortenExpiry(line, m)
 	if may, err := i.keepNewer(t, line, m); err != nil {
 		return fmt.Errorf("stream %s, message %d: %w", line.Stream, line.Sequence, err)
 	} else if !may {
@@ -285,6 +286,9 @@ func (f *flight) land(ctx context.Context) error {
 			f.target.known++
 		default:
 			f.target.stored++
+			if f.ack.Msg().Header.Get(natsmap.FieldExpired) != "" {
+				f.target.expired++
+			}
 			f.target.record.listCopy(&f.line, f.index, ack.Sequence)
 			f.target.noteValue(f.ack.Msg().Subject, ack.Sequence)
 		}

@@ -165,7 +165,12 @@ func (t *target) matches(stored *server.StoredMsg, m *nats.Msg) bool {
 		fields, _ = decodeHeader(stored.Header)
 	}
 	delete(fields, header.Ack) // release 0.7 has stored it
-	return maps.EqualFunc(fields, m.Header, slices.Equal[[]string])
+	exported := maps.Clone(m.Header)
+	for _, name := range expiryFields {
+		delete(fields, name)
+		delete(exported, name)
+	}
+	return maps.EqualFunc(fields, exported, slices.Equal[[]string])
 }
 
 func hasSameBody(stored *server.StoredMsg, m *nats.Msg) bool {

@@ -29,6 +29,7 @@ type target struct {
 	final        *server.StreamConfig // what it becomes when everything is in it; nil: what it is
 	held         held
 	created      time.Time
+	clockOffset  time.Duration // how far the cluster's clock is ahead of this machine's
 	record       record
 	guard        guard
 	adds, purged bool              // Choice.Add and Choice.Purged
@@ -40,6 +41,7 @@ type target struct {
 
 	stored, known, copied, kept, missing int
 	superseded                           int                 // skipped, because their subjects have newer values
+	expired                              int                 // of the stored ones, for MQTT devices
 	why                                  string              // the first of the missing ones is
 	ids                                  map[uint64]struct{} // hashes of the message IDs that were published
 	totals                               map[string]*big.Int // of a counter's subjects, as acknowledged
@@ -67,6 +69,9 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 	switch {
 	case err == nil:
 		t.config, t.consumers = s.CachedInfo().Config, s.CachedInfo().State.Consumers
+		if now := s.CachedInfo().TimeStamp; !now.IsZero() {
+			t.clockOffset = time.Until(now)
+		}
 		t.held.position = max(t.config.FirstSeq, 1) - 1
 		if state := s.CachedInfo().State; state.LastSeq > t.held.position {
 			t.held.last, t.held.end, t.held.time = state.LastSeq, state.LastSeq, state.LastTime
@@ -315,6 +320,9 @@ func readTotal(data []byte) (*big.Int, error) {
 // String is what became of the stream's messages.
 func (t *target) String() string {
 	text := fmt.Sprintf("stream %s: %d messages imported", t.name, t.stored)
+	if t.expired > 0 {
+		text += fmt.Sprintf(" (%d have expired, so MQTT devices do not get them)", t.expired)
+	}
 	if present := t.held.same + t.kept; present > 0 {
 		text += fmt.Sprintf(", %d already present", present)
 	}
