@@ -219,6 +219,8 @@ func TestTheLogNamesTheRemedyForARefusedAck(t *testing.T) {
 		hub.addJobs("hub", 1)
 		job := hub.nextJob()
 		leaf := startLeafWithUsers(t, hub, leafs, flag, map[string]string{"worker": "consume = ['JOBS/worker']"})
+		leaf.create(jetstream.StreamConfig{Name: "OTHER"})
+		sure(leaf.js.CreateConsumer(t.Context(), "OTHER", jetstream.ConsumerConfig{Durable: "other"}))
 		worker := leaf.as("worker").js.Conn()
 		leaf.must(worker.Publish(job.Reply(), nil))
 		leaf.must(worker.Flush())

@@ -42,11 +42,11 @@ func (s Sender) Confine(subject, own string) (isStranded bool) {
 			leadsToOwn = leadsToOwn || to == ownLink
 			isIntercepted = isIntercepted || isInspector(sub)
 		}
+		isWithheld = isWithheld || leadsOut
 		// The server prefers a member that Intercept has added to those behind leaf connections.
 		if leadsOut && !isIntercepted {
 			group.SetZero()
-			isWithheld = true
-		} else if leadsToOwn || isIntercepted {
+		} else if leadsToOwn {
 			reachesOwn = true
 		}
 	}
