@@ -334,7 +334,7 @@ func (i *importer) report() error {
 	}
 	if i.retained > 0 {
 		if _, err := fmt.Fprintf(i.out, "%d exported messages have MQTT's retain flag, but an import does not restore retained messages; "+
-			"if a topic lacks its latest value, publish that value again, or clear the topic again\n", i.retained); err != nil {
+			"subscribed devices may have got old values, so publish the current value of each such topic again, or clear the topic again\n", i.retained); err != nil {
 			return err
 		}
 	}
