@@ -104,7 +104,7 @@ func TestAStoreThatCannotLastIsExplained(t *testing.T) {
 	h := newHost(t)
 	h.sh(load + "; install -d -o 1234 foreign")
 	h.fails(`podman run --rm -v "$PWD/foreign:/var/lib" `+image, "the container runs as uid 65532")
-	h.fails("podman run --rm --image-volume ignore --read-only "+image, "mount a writable volume")
+	h.fails("podman run --rm --image-volume ignore --read-only "+image, "mount a volume there, without :ro")
 	h.start("--image-volume ignore")
 	h.shows("podman exec holdfast holdfast status", "overlayfs holds the store")
 
