@@ -112,6 +112,17 @@ func TestASiteThatWasAlwaysOpenStaysOpen(t *testing.T) {
 	}
 }
 
+func TestAnImportFromMosquittoLeavesAnOpenSiteOpen(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t)
+	e.configure(everywhere)
+	e.write("nats.conf", "")
+	store := sure(config.Load(e.file, config.Overrides{})).Store
+	expect(t, "migrate --store "+store+" --from-mosquitto "+sampleDatabase, 0, "imported retained messages")
+	e.start()
+	equal(t, "a stranger after the import", e.admits(), true)
+}
+
 func TestARestrictedGuestDoesNotMakeASiteOpen(t *testing.T) {
 	t.Parallel()
 	for _, include := range []string{

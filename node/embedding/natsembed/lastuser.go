@@ -62,10 +62,12 @@ func (in *included) guard(cfg *config.Config) Guard {
 	case in.isNATSClosed:
 		g.HasUsers = areGuarded(in.mosquitto.Listeners)
 	default:
-		g.HasUsers = !in.hasUnrestrictedGuest()
+		g.HasUsers = !in.hasUnrestrictedGuest() && !slices.ContainsFunc(cfg.Users, isPlaceholder)
 	}
 	return g
 }
+
+func isPlaceholder(u config.User) bool { return u.Name == forecast.PlaceholderUser }
 
 // hasUnrestrictedGuest reports whether no_auth_user has all rights, and no other account than the system's has users.
 func (in *included) hasUnrestrictedGuest() bool {
