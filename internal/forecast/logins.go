@@ -6,7 +6,7 @@ import (
 )
 
 // PlaceholderUser keeps clients out of a node that a command runs for its own work. The node does not remember it as a user.
-// No file can declare this name.
+// No table [[user]] can have this name.
 const PlaceholderUser = "_placeholder"
 
 // Logins is what a node remembers of the logins that have protected its data. An operator's consent makes it forget them.
