@@ -152,7 +152,7 @@ func TestStoreAboveItsLimitServesReadsAndDeletes(t *testing.T) {
 	}{
 		"encryption is turned on": {"key", false, 16, 16, 1, "may outgrow its limit of 16 MiB"},
 		"the limit is lowered":    {"", false, 28, 16, 64, "more than its limit of 16 MiB"},
-		"lowered after a compact": {"", true, 28, 16, 64, "more than its limit of 16 MiB"},
+		"lowered after a compact": {"", true, 32, 16, 64, "more than its limit of 16 MiB"}, // check tolerates up to 18 MiB
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
