@@ -75,8 +75,8 @@ const (
 	BridgeState
 	// Crossed makes the bridge with ClientID remember Sent as the ValueDigest of its incoming message. It needs the same feature.
 	Crossed
-	// Held is for a Fed message that no client gets, and that counts as BeforeRestore. It may have a RetainedCopy, and needs
-	// feature.RestoredMirrors.
+	// Held is for a Fed message that no client gets, and that counts as BeforeRestore. No leader holds a retained message.
+	// The flag needs feature.RestoredMirrors.
 	Held
 )
 
