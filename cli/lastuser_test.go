@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -18,6 +19,7 @@ import (
 	"holdfast/internal/health"
 	"holdfast/node"
 	"holdfast/node/config"
+	"holdfast/node/status/monitorclient"
 	"holdfast/protocol"
 	"holdfast/test/servers"
 	"holdfast/test/wait"
@@ -121,6 +123,25 @@ func TestAnImportFromMosquittoLeavesAnOpenSiteOpen(t *testing.T) {
 	expect(t, "migrate --store "+store+" --from-mosquitto "+sampleDatabase, 0, "imported retained messages")
 	e.start()
 	equal(t, "a stranger after the import", e.admits(), true)
+}
+
+func TestAnImportFromMosquittoAdmitsNoStranger(t *testing.T) {
+	t.Parallel()
+	for _, include := range []string{"", "max_connections: 100\n", systemAccount, oneUser} {
+		e := newEdited(t)
+		e.write("nats.conf", include)
+		migration := mosquittoMigration{file: func() string { return e.file }}
+		err := migration.withClosedNode(t.Context(), io.Discard, sure(config.Load(e.file, config.Overrides{})), func(monitor string) error {
+			nc, err := nats.Connect(sure(monitorclient.FetchClientAddress(monitor)))
+			if err == nil {
+				nc.Close()
+			}
+			return err
+		})
+		if !errors.Is(err, nats.ErrAuthorization) {
+			t.Errorf("with the file %q, a stranger gets the error %v", include, err)
+		}
+	}
 }
 
 func TestARestrictedGuestDoesNotMakeASiteOpen(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,7 +20,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"holdfast/internal/forecast"
 	"holdfast/internal/host/container"
 	"holdfast/internal/host/shell"
 	"holdfast/internal/host/unit"
@@ -337,9 +335,7 @@ func (m *mosquittoMigration) withClosedNode(ctx context.Context, log io.Writer, 
 	}
 	cfg.NATS.Listen, cfg.Monitor.Listen = freeLocalPort, freeLocalPort
 	cfg.HTTP = config.HTTP{}
-	if cfg.NATS.Include == "" && len(cfg.Users) == 0 { // other accounts of this machine must not read the messages meanwhile
-		cfg.Users = []config.User{{Name: forecast.PlaceholderUser, PasswordHash: rand.Text()}}
-	}
+	cfg.DemandLogin() // without mqtt.include, nothing else may keep strangers from the messages
 	n, err := node.Start(cfg, newLogger(log, config.Log{Level: "error"}))
 	if err != nil {
 		return fmt.Errorf("nothing was imported: %w", err)

@@ -5,10 +5,6 @@ import (
 	"slices"
 )
 
-// PlaceholderUser keeps clients out of a node that a command runs for its own work. The node does not remember it as a user.
-// No table [[user]] can have this name.
-const PlaceholderUser = "_placeholder"
-
 // Logins is what a node remembers of the logins that have protected its data. An operator's consent makes it forget them.
 type Logins struct {
 	// HadUsers says that the node has run with users.

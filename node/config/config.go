@@ -95,9 +95,10 @@ type Config struct {
 	// Tunnel lets the administrators of that hub reach the members' ssh ports. It is nil without the table.
 	Tunnel *Tunnel `toml:"tunnel"`
 
-	definitions []definition.Written
-	mosquitto   mosquitto
-	source      source
+	definitions  []definition.Written
+	mosquitto    mosquitto
+	source       source
+	demandsLogin bool
 }
 
 // NATS configures the embedded NATS server. Addresses are host:port.
@@ -279,6 +280,13 @@ func (c *Config) Notes() []Problem { return c.source.notes }
 
 // ForOtherMachine reports whether further checks should leave out what depends on this machine, such as its addresses.
 func (c *Config) ForOtherMachine() bool { return c.source.overrides.OtherMachine }
+
+// DemandLogin is for a node that a command runs for its own work. Its NATS server then demands a login even if the files have no user.
+// The node does not remember that as having had users.
+func (c *Config) DemandLogin() { c.demandsLogin = true }
+
+// DemandsLogin reports whether DemandLogin has been called.
+func (c *Config) DemandsLogin() bool { return c.demandsLogin }
 
 func (c *Config) override(o Overrides) {
 	c.source.pipedKey = keyOfPipe(o.StoreKeyFile)

@@ -62,12 +62,10 @@ func (in *included) guard(cfg *config.Config) Guard {
 	case in.isNATSClosed:
 		g.HasUsers = areGuarded(in.mosquitto.Listeners)
 	default:
-		g.HasUsers = !in.hasUnrestrictedGuest() && !slices.ContainsFunc(cfg.Users, isPlaceholder)
+		g.HasUsers = !in.hasUnrestrictedGuest()
 	}
 	return g
 }
-
-func isPlaceholder(u config.User) bool { return u.Name == forecast.PlaceholderUser }
 
 // hasUnrestrictedGuest reports whether no_auth_user has all rights, and no other account than the system's has users.
 func (in *included) hasUnrestrictedGuest() bool {
@@ -157,11 +155,16 @@ func (in *included) lockIfOpen(cfg *config.Config) {
 	if !g.LacksUsers || len(g.Ports) == 0 {
 		return
 	}
+	in.lock(standInUser)
+	in.lockedPorts = g.Ports
+}
+
+// lock makes a server that admits everybody admit only the users that its files have.
+func (in *included) lock(lockedName string) {
 	if in.admitsBesideSystemAccount() { // the server counts its accounts to tell
 		in.options.Accounts = append(in.options.Accounts, server.NewAccount("HOLDFAST-LOCKED"))
 	}
-	in.addLockedUser(standInUser)
-	in.lockedPorts = g.Ports
+	in.addLockedUser(lockedName)
 }
 
 // addLockedUser makes the server demand a login, and adds none that works.

@@ -95,7 +95,9 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	if err != nil {
 		return nil, err
 	}
-	if opts.Logins.HadUsers {
+	if cfg.DemandsLogin() && in.guard(cfg).LacksUsers {
+		in.lock(lockedUser)
+	} else if opts.Logins.HadUsers {
 		in.lockIfOpen(cfg)
 	}
 	in.lockListeners(opts.Logins.Listeners, opts.Logger)
