@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -30,6 +31,11 @@ const (
 	systemAccount = "accounts { SYS { users [{user: s, password: s}] } }\nsystem_account: SYS\n"
 	everywhere    = "nats.listen = '0.0.0.0:0'\n" // the tests still dial loopback
 	lastUserGone  = "n1: the last user is gone"
+
+	// These ports have their own logins.
+	webSocketLogin = "websocket { host: 127.0.0.1, port: -1, no_tls: true, authorization { username: w, password: w } }\n"
+	mqttToken      = "mqtt { host: 127.0.0.1, port: -1, authorization { token: t } }\n"
+	leafLogin      = "leafnodes { port: -1, authorization { user: l, password: l } }\n"
 )
 
 func (e *edited) restart() {
@@ -63,6 +69,8 @@ func TestTheLastUserGoesOnlyWithConsent(t *testing.T) {
 	for name, files := range map[string]struct{ with, without string }{
 		"no user is left":            {oneUser, ""},
 		"the system account is left": {systemAccount + "authorization { users [{user: a, password: b}] }\n", systemAccount},
+		"a WebSocket login is left":  {oneUser + webSocketLogin, webSocketLogin},
+		"an MQTT token is left":      {oneUser + mqttToken, mqttToken},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := newEdited(t)
@@ -116,22 +124,22 @@ func TestASiteThatWasAlwaysOpenStaysOpen(t *testing.T) {
 
 func TestAnImportFromMosquittoLeavesAnOpenSiteOpen(t *testing.T) {
 	t.Parallel()
-	e := newEdited(t)
-	e.configure(everywhere)
-	e.write("nats.conf", "")
-	store := sure(config.Load(e.file, config.Overrides{})).Store
-	expect(t, "migrate --store "+store+" --from-mosquitto "+sampleDatabase, 0, "imported retained messages")
-	e.start()
-	equal(t, "a stranger after the import", e.admits(), true)
+	for _, include := range []string{"", webSocketLogin, mqttToken, leafLogin} {
+		e := newEdited(t)
+		e.configure(everywhere)
+		e.write("nats.conf", include)
+		expect(t, "migrate -c "+e.file+" --from-mosquitto "+sampleDatabase, 0, "imported retained messages")
+		e.start()
+		equal(t, "a stranger after an import with "+include, e.admits(), true)
+	}
 }
 
 func TestAnImportFromMosquittoAdmitsNoStranger(t *testing.T) {
 	t.Parallel()
-	for _, include := range []string{"", "max_connections: 100\n", systemAccount, oneUser} {
+	for _, include := range []string{"", "max_connections: 100\n", systemAccount, oneUser, webSocketLogin} {
 		e := newEdited(t)
 		e.write("nats.conf", include)
-		migration := mosquittoMigration{file: func() string { return e.file }}
-		err := migration.withClosedNode(t.Context(), io.Discard, sure(config.Load(e.file, config.Overrides{})), func(monitor string) error {
+		err := e.duringImport(func(monitor string) error {
 			nc, err := nats.Connect(sure(monitorclient.FetchClientAddress(monitor)))
 			if err == nil {
 				nc.Close()
@@ -142,6 +150,30 @@ func TestAnImportFromMosquittoAdmitsNoStranger(t *testing.T) {
 			t.Errorf("with the file %q, a stranger gets the error %v", include, err)
 		}
 	}
+}
+
+func TestAnImportFromMosquittoOpensNoPortForDevices(t *testing.T) {
+	t.Parallel()
+	for _, block := range []string{"mqtt { listen: %q }\n", "websocket { listen: %q, no_tls: true }\n"} {
+		e, address := newEdited(t), servers.Address(t)
+		e.write("nats.conf", oneUser+fmt.Sprintf(block, address))
+		err := e.duringImport(func(string) error {
+			conn, err := net.Dial("tcp", address)
+			if err == nil {
+				conn.Close()
+			}
+			return err
+		})
+		if !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("with the block %q, a device gets the error %v", block, err)
+		}
+	}
+}
+
+// duringImport calls use while the node of an import from Mosquitto runs.
+func (e *edited) duringImport(use func(monitor string) error) error {
+	migration := mosquittoMigration{file: func() string { return e.file }}
+	return migration.withClosedNode(e.Context(), io.Discard, sure(config.Load(e.file, config.Overrides{})), use)
 }
 
 func TestARestrictedGuestDoesNotMakeASiteOpen(t *testing.T) {

@@ -335,7 +335,7 @@ func (m *mosquittoMigration) withClosedNode(ctx context.Context, log io.Writer, 
 	}
 	cfg.NATS.Listen, cfg.Monitor.Listen = freeLocalPort, freeLocalPort
 	cfg.HTTP = config.HTTP{}
-	cfg.DemandLogin() // without mqtt.include, nothing else may keep strangers from the messages
+	cfg.MakeTemporary()
 	n, err := node.Start(cfg, newLogger(log, config.Log{Level: "error"}))
 	if err != nil {
 		return fmt.Errorf("nothing was imported: %w", err)

@@ -66,7 +66,9 @@ func (n *Node) startServer() error {
 	if err := srv.Attach(); err != nil {
 		return err
 	}
-	n.reviewer.Started()
+	if !n.config.IsTemporary() { // its ports are not those of the site
+		n.reviewer.Started()
+	}
 	n.serveTunnels(srv)
 	n.serveClients(srv)
 	if n.call(func() { n.listens = true }) != nil {

@@ -95,10 +95,10 @@ type Config struct {
 	// Tunnel lets the administrators of that hub reach the members' ssh ports. It is nil without the table.
 	Tunnel *Tunnel `toml:"tunnel"`
 
-	definitions  []definition.Written
-	mosquitto    mosquitto
-	source       source
-	demandsLogin bool
+	definitions []definition.Written
+	mosquitto   mosquitto
+	source      source
+	isTemporary bool
 }
 
 // NATS configures the embedded NATS server. Addresses are host:port.
@@ -281,12 +281,12 @@ func (c *Config) Notes() []Problem { return c.source.notes }
 // ForOtherMachine reports whether further checks should leave out what depends on this machine, such as its addresses.
 func (c *Config) ForOtherMachine() bool { return c.source.overrides.OtherMachine }
 
-// DemandLogin is for a node that a command runs for its own work. Its NATS server then demands a login even if the files have no user.
-// The node does not remember that as having had users.
-func (c *Config) DemandLogin() { c.demandsLogin = true }
+// MakeTemporary is for a node that a command runs for its own work. Such a node demands a login even if its files have no user.
+// It does not open the WebSocket and MQTT ports of nats.include, and it does not record whether it has users.
+func (c *Config) MakeTemporary() { c.isTemporary = true }
 
-// DemandsLogin reports whether DemandLogin has been called.
-func (c *Config) DemandsLogin() bool { return c.demandsLogin }
+// IsTemporary reports whether MakeTemporary has been called.
+func (c *Config) IsTemporary() bool { return c.isTemporary }
 
 func (c *Config) override(o Overrides) {
 	c.source.pipedKey = keyOfPipe(o.StoreKeyFile)

@@ -120,6 +120,9 @@ func readWithUsers(cfg *config.Config, live bool, addUsers func(*included, *conf
 	mqttport.DenyCopies(in.options)
 	in.addSiteLinks(cfg, complain)
 	in.addMosquitto(cfg, complain)
+	if cfg.IsTemporary() {
+		in.options.Websocket.Port, in.options.MQTT.Port = 0, 0
+	}
 	in.shortAckRules = in.findShortAckRules()
 	if err != nil && in.options.AccountResolver != nil {
 		in.options.AccountResolver.Close()

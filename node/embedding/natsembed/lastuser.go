@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -159,7 +160,7 @@ func (in *included) lockIfOpen(cfg *config.Config) {
 	in.lockedPorts = g.Ports
 }
 
-// lock makes a server that admits everybody admit only the users that its files have.
+// lock makes an open server demand a login. The logins of the system account, and those that a port has for itself, still work.
 func (in *included) lock(lockedName string) {
 	if in.admitsBesideSystemAccount() { // the server counts its accounts to tell
 		in.options.Accounts = append(in.options.Accounts, server.NewAccount("HOLDFAST-LOCKED"))
@@ -169,13 +170,23 @@ func (in *included) lock(lockedName string) {
 
 // addLockedUser makes the server demand a login, and adds none that works.
 func (in *included) addLockedUser(name string) {
-	in.options.Users = append(in.options.Users, &server.User{Username: name, Password: lockedHash})
+	if opts := in.options; allowsUserList(opts) {
+		opts.Users = append(opts.Users, &server.User{Username: name, Password: lockedHash})
+	} else {
+		opts.Username, opts.Password = name, lockedHash
+	}
 	in.files = in.files.with(name, lockedHash)
+}
+
+// allowsUserList is false if the WebSocket or MQTT port has its own user or token. The server then allows only a single user.
+func allowsUserList(opts *server.Options) bool {
+	return cmp.Or(opts.Websocket.Username, opts.Websocket.Token, opts.MQTT.Username, opts.MQTT.Token) == ""
 }
 
 // lockAlarms takes the options in force. The first reload that succeeds ends the lock of the start.
 func (in *included) lockAlarms(opts *server.Options) []health.Problem {
-	if !slices.ContainsFunc(opts.Users, func(u *server.User) bool { return u.Username == standInUser }) {
+	isStandIn := func(u *server.User) bool { return u.Username == standInUser }
+	if opts.Username != standInUser && !slices.ContainsFunc(opts.Users, isStandIn) {
 		return nil
 	}
 	const text = "this node has had users, and its files have none now, so it admits nobody at %s; " +

@@ -95,7 +95,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cfg.DemandsLogin() && in.guard(cfg).LacksUsers {
+	if cfg.IsTemporary() && in.guard(cfg).LacksUsers {
 		in.lock(lockedUser)
 	} else if opts.Logins.HadUsers {
 		in.lockIfOpen(cfg)
