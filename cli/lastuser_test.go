@@ -66,11 +66,12 @@ func (e *edited) awaitLockAlarm(wanted bool) {
 
 func TestTheLastUserGoesOnlyWithConsent(t *testing.T) {
 	t.Parallel()
-	for name, files := range map[string]struct{ with, without string }{
-		"no user is left":            {oneUser, ""},
-		"the system account is left": {systemAccount + "authorization { users [{user: a, password: b}] }\n", systemAccount},
-		"a WebSocket login is left":  {oneUser + webSocketLogin, webSocketLogin},
-		"an MQTT token is left":      {oneUser + mqttToken, mqttToken},
+	const addUser, addSingleUser = "add a user and reload", "add `authorization { user: NAME, password: PASSWORD }`"
+	for name, files := range map[string]struct{ with, without, remedy string }{
+		"no user is left":            {oneUser, "", addUser},
+		"the system account is left": {systemAccount + "authorization { users [{user: a, password: b}] }\n", systemAccount, addUser},
+		"a WebSocket login is left":  {oneUser + webSocketLogin, webSocketLogin, addSingleUser},
+		"an MQTT token is left":      {oneUser + mqttToken, mqttToken, addSingleUser},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := newEdited(t)
@@ -87,6 +88,8 @@ func TestTheLastUserGoesOnlyWithConsent(t *testing.T) {
 			equal(t, "a stranger after a start", e.admits(), false)
 			e.awaitLockAlarm(true)
 			expect(t, "health -c "+e.file, exitFailed, "has locked some ports")
+			isRemedied := func(p health.Problem) bool { return strings.Contains(p.Text, files.remedy) }
+			equal(t, "the status names the remedy", slices.ContainsFunc(e.node.Status().Problems, isRemedied), true)
 			e.refuses(lastUserGone)
 
 			e.write("nats.conf", files.with)

@@ -66,7 +66,8 @@ func (n *Node) startServer() error {
 	if err := srv.Attach(); err != nil {
 		return err
 	}
-	if !n.config.IsTemporary() { // its ports are not those of the site
+	// Started records whether users protect the site's ports. A temporary node has other ports.
+	if !n.config.IsTemporary() {
 		n.reviewer.Started()
 	}
 	n.serveTunnels(srv)

@@ -160,7 +160,7 @@ func (in *included) lockIfOpen(cfg *config.Config) {
 	in.lockedPorts = g.Ports
 }
 
-// lock makes an open server demand a login. The logins of the system account, and those that a port has for itself, still work.
+// lock makes an open server demand a login. Any login that its files have still works, such as one of the system account.
 func (in *included) lock(lockedName string) {
 	if in.admitsBesideSystemAccount() { // the server counts its accounts to tell
 		in.options.Accounts = append(in.options.Accounts, server.NewAccount("HOLDFAST-LOCKED"))
@@ -178,7 +178,7 @@ func (in *included) addLockedUser(name string) {
 	in.files = in.files.with(name, lockedHash)
 }
 
-// allowsUserList is false if the WebSocket or MQTT port has its own user or token. The server then allows only a single user.
+// allowsUserList is false if the WebSocket or MQTT port has its own user or token. The server refuses a list beside those.
 func allowsUserList(opts *server.Options) bool {
 	return cmp.Or(opts.Websocket.Username, opts.Websocket.Token, opts.MQTT.Username, opts.MQTT.Token) == ""
 }
@@ -190,6 +190,10 @@ func (in *included) lockAlarms(opts *server.Options) []health.Problem {
 		return nil
 	}
 	const text = "this node has had users, and its files have none now, so it admits nobody at %s; " +
-		"add a user and reload, or run `holdfast reload --allow-loss` to admit everybody"
-	return health.Problems(health.Alarm, health.NoUsers, fmt.Sprintf(text, strings.Join(in.lockedPorts, " and ")))
+		"%s, or run `holdfast reload --allow-loss` to admit everybody"
+	remedy := "add a user and reload"
+	if !allowsUserList(opts) {
+		remedy = "add `authorization { user: NAME, password: PASSWORD }` to nats.include and reload"
+	}
+	return health.Problems(health.Alarm, health.NoUsers, fmt.Sprintf(text, strings.Join(in.lockedPorts, " and "), remedy))
 }
