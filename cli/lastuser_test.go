@@ -220,6 +220,18 @@ func TestTheUsersOfMosquittoGoOnlyWithConsent(t *testing.T) {
 	e.awaitLockAlarm(true)
 }
 
+func TestTheUsersOfMosquittoCloseNATSBesideAWebSocketLogin(t *testing.T) {
+	t.Parallel()
+	e, webSocket := newEdited(t), servers.Address(t)
+	e.listenAsMosquitto("password_file DIR/passwords\n")
+	e.write("nats.conf", fmt.Sprintf("websocket { listen: %q, no_tls: true, authorization { username: w, password: w } }\n", webSocket))
+	e.start()
+	equal(t, "a stranger after the start", e.admits(), false)
+	e.accepts()
+	equal(t, "a stranger after a reload", e.admits(), false)
+	sure(nats.Connect("ws://"+webSocket, nats.UserInfo("w", "w"))).Close()
+}
+
 // admitsDevice reports whether an anonymous MQTT client gets in at a port.
 func (e *edited) admitsDevice(port string) bool {
 	conn := sure(net.DialTimeout("tcp", "127.0.0.1:"+port, generous))
