@@ -13,4 +13,5 @@
 //
 // Every member runs a [Tracker], so an election changes nothing. All sample at the same times of the log, and so record the
 // same events. A member that was away takes the [View] of one that was not, and reports nothing that the other has seen.
+// So a follower takes no sample before it has its leader's report.
 package silence

@@ -99,6 +99,12 @@ func (p *memberReports) reportOf(name string, s *nodestatus.Status) peerreport.R
 	return report
 }
 
+// hasHeardLeader reports whether this member leads, or has a report from the present link to its leader.
+// A member can serve before that report arrives.
+func (p *memberReports) hasHeardLeader(s *nodestatus.Status) bool {
+	return s.Leader == s.Name || p.reportOf(s.Leader, s).Role != ""
+}
+
 // describe adds the contents of the members' reports to a status.
 func (p *memberReports) describe(s *nodestatus.Status) {
 	leader := p.reportOf(s.Leader, s)

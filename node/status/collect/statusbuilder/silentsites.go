@@ -49,8 +49,7 @@ func (o *Observer) awaitsFirstLook(s *nodestatus.Status) bool {
 	if !o.config.IsHub() || o.sites.overdue != nil {
 		return false
 	}
-	hasHeardLeader := s.Leader == s.Name || o.reports.reportOf(s.Leader, s).Role != ""
-	return !o.member.KeepsUp() || !hasHeardLeader
+	return !o.member.KeepsUp() || !o.reports.hasHeardLeader(s)
 }
 
 // hubUptimes returns those of the other members.

@@ -42,6 +42,9 @@ func (o *Observer) tickSilences(s *nodestatus.Status) {
 	if w.isSampling || uptime < w.due && !wasAway {
 		return
 	}
+	if !o.reports.hasHeardLeader(s) { // without the leader's view, a member that was away would report old silences as new
+		return
+	}
 	if w.tracker == nil {
 		marks, isLoaded := o.journal.SilenceMarks()
 		if !isLoaded && uptime < marksTimeout {
