@@ -13,5 +13,8 @@
 //
 // Every member runs a [Tracker], so an election changes nothing. All sample at the same times of the log, and so record the
 // same events. A member that was away takes the [View] of one that was not, and reports nothing that the other has seen.
-// So a follower takes no sample before it has its leader's report.
+// A follower takes no sample before it has its leader's report, which usually has such a View.
+//
+// If the first sample after an absence finds no fresh View, the member records the silences of its absence again. That can happen
+// after an outage of the site, to a leader that was paused, and under a leader of 1.1, whose reports have no View.
 package silence

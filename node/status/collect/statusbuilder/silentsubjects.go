@@ -42,7 +42,7 @@ func (o *Observer) tickSilences(s *nodestatus.Status) {
 	if w.isSampling || uptime < w.due && !wasAway {
 		return
 	}
-	if !o.reports.hasHeardLeader(s) { // without the leader's view, a member that was away would report old silences as new
+	if !o.reports.hasHeardLeader(s) { // the first sample after an absence adopts a view from the reports that have arrived
 		return
 	}
 	if w.tracker == nil {
