@@ -41,6 +41,8 @@ type Node struct {
 	logger     *slog.Logger
 	storeLimit int64 // in bytes; 0: none; a reload changes it on the loop
 
+	releasePorts func() // see peering.WithOwnEntry
+
 	keys     wal.Keys
 	dir      *wal.Dir
 	links    *natsembed.Links
@@ -89,17 +91,18 @@ type Node struct {
 // WaitServing does. A nil logger stands for slog.Default().
 func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 	logger = cmp.Or(logger, slog.Default())
-	cfg, err := peering.WithOwnEntry(cfg)
+	cfg, releasePorts, err := peering.WithOwnEntry(cfg)
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{config: cfg, logger: logger, mail: newMailbox(), notify: host.NewNotifier(logger), board: nodestatus.NewBoard(),
+	n := &Node{config: cfg, logger: logger, releasePorts: releasePorts, mail: newMailbox(), notify: host.NewNotifier(logger), board: nodestatus.NewBoard(),
 		uptime: host.NewUptime(), meter: workmeter.NewMeter(time.Now), done: make(chan struct{})}
 	n.loop, n.environment, n.reloader = newLoop(n), &environment{node: n}, n.newReloader()
 	n.opening = statusbuilder.NewOpening(n.board, n.notify, logger)
 	n.journal = n.newJournal()
 	n.setRateLimits(cfg)
 	if n.peers, err = peering.New(cfg, n.environment, logger); err != nil {
+		n.release()
 		return nil, err
 	}
 	if err := n.open(); err != nil {

@@ -159,4 +159,5 @@ func (n *Node) release() {
 	if n.dir != nil {
 		n.dir.Close()
 	}
+	n.releasePorts()
 }

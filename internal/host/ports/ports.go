@@ -1,4 +1,4 @@
-// Package ports opens TCP ports that are free as soon as their listener is closed.
+// Package ports opens TCP ports that are free as soon as their listener is closed. It also tries and reserves ports.
 //
 // A child process has a copy of each socket from its fork until its exec. A plain Close leaves the port with that copy.
 // A program that embeds a node may start child processes at any moment.

@@ -90,3 +90,30 @@ func TestTryJudgesEveryFormOfAddress(t *testing.T) {
 		t.Errorf("an address of another machine: %v", err)
 	}
 }
+
+func TestAReservedPortIsClosedUntilAListenerTakesIt(t *testing.T) {
+	for _, ip := range []string{"127.0.0.1", "::1"} {
+		t.Run(ip, func(t *testing.T) {
+			if err := Try(net.JoinHostPort(ip, "0")); err != nil {
+				t.Skipf("this machine lacks the address: %v", err)
+			}
+			var reserved Reservation
+			defer reserved.Release()
+			address, err := reserved.Add(net.TCPAddr{IP: net.ParseIP(ip)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := net.Dial("tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
+				t.Errorf("connecting to the reserved port ends with %v", err)
+			}
+			l, err := Listen(address)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			if _, err := reserved.Add(*l.Addr().(*net.TCPAddr)); !errors.Is(err, syscall.EADDRINUSE) {
+				t.Errorf("reserving a listener's port ends with %v", err)
+			}
+		})
+	}
+}
