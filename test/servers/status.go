@@ -63,9 +63,13 @@ func (m *Member) Status() (Status, error) {
 // defaultMonitorTimeout is short, so that a tool soon gives up on a node that it has frozen.
 const defaultMonitorTimeout = 2 * time.Second
 
+// reusing keeps its connections open. For each new one, a node reads the kernel's table of all sockets to learn
+// who asks. That takes milliseconds, and the tests poll many times a second.
+var reusing = &http.Transport{IdleConnTimeout: time.Second}
+
 // Fetch returns the status code and the body of a page. It cuts the body at 16 MiB.
 func Fetch(url string, timeout time.Duration) (code int, body []byte, err error) {
-	return fetch(&http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}, url)
+	return fetch(&http.Client{Timeout: timeout, Transport: reusing}, url)
 }
 
 func fetch(client *http.Client, url string) (code int, body []byte, err error) {
@@ -83,7 +87,10 @@ func (m *Member) MonitorURL(page string) string { return "http://" + m.Address(M
 
 // Get reads a page of the member's monitor, JSON, into what answer points to.
 func (m *Member) Get(page string, answer any) error {
-	transport := &http.Transport{DisableKeepAlives: true, DialContext: m.DialMonitor}
+	transport := reusing
+	if m.DialMonitor != nil { // the same address may be another node's in another namespace
+		transport = &http.Transport{DisableKeepAlives: true, DialContext: m.DialMonitor}
+	}
 	code, body, err := fetch(&http.Client{Timeout: cmp.Or(m.MonitorTimeout, defaultMonitorTimeout), Transport: transport}, m.MonitorURL(page))
 	if err != nil {
 		return err
