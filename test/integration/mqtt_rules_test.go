@@ -78,10 +78,10 @@ func ruleSettings(lines map[string]*slowline.Line) (hub, site string) {
 	return "accounts {\n" + hub + "}\n", fmt.Sprintf(ofSite, site, remotes)
 }
 
+// It is not parallel, because its stories run at once and need a steady leader. Beside other tests, a slow machine starves that leader.
 func TestDevicesAndProgramsFollowTheRules(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
-	t.Parallel()
 	hub, site := newCluster(t, 3), newCluster(t, 1)
 	linked, leafAddress := hub.nodes[2], servers.Address(t)
 	linked.avoidsLeading = true // the leader then has to do without the link
