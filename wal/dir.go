@@ -95,6 +95,7 @@ type Dir struct {
 	uncertain error
 	store     *Store // the one opened last, or nil
 	stage     *Stage // the one begun last, or nil
+	removed   removedFiles
 }
 
 // OpenDir takes the folder for this process, creating it when it is missing, and
@@ -421,12 +422,17 @@ func (d *Dir) unused() error {
 	return nil
 }
 
-// openCurrent opens the store that the pointer names and raises its boot counter.
-func (d *Dir) openCurrent() (*Store, error) {
+// openFiles opens the store that the pointer names, after a migration if it has an old format.
+func (d *Dir) openFiles() (*Store, error) {
 	if _, err := d.migrate(d.opt.Migrating); err != nil {
 		return nil, err
 	}
-	s, err := openStore(d.storePath(d.pointer.Serial), d.owner, d.storeOptions())
+	return openStore(d.storePath(d.pointer.Serial), d.owner, d.storeOptions())
+}
+
+// openCurrent opens the store that the pointer names and raises its boot counter.
+func (d *Dir) openCurrent() (*Store, error) {
+	s, err := d.openRestoring()
 	if err == nil && s.key.ID() != d.opt.Keys.Current.seal().ID() {
 		if err = d.rekey(s); err == nil {
 			s, err = openStore(d.storePath(d.pointer.Serial), d.owner, d.storeOptions())
@@ -538,6 +544,7 @@ func (d *Dir) Close() error {
 	if d.stage != nil {
 		err = d.stage.Discard()
 	}
+	d.removed.close()
 	err = errors.Join(err, fsys.CloseLocked(d.lock))
 	d.lock = nil
 	return err

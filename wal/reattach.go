@@ -52,7 +52,7 @@ func (s *Store) keepRemoved() {
 
 // Reattach writes the missing files of the store that was open last, and is closed, once more
 // under their names, with what else the folder needs.
-// The next Open opens it. Whatever is there is left as it is: ErrLocked if
+// The caller must call Open next. Whatever is there is left as it is: ErrLocked if
 // another process took the folder meanwhile, ErrForeign if it is somebody else's now, and
 // an error if another file has the name. ErrDiskFull: the file that was removed
 // keeps its room until the process ends.
@@ -65,18 +65,62 @@ func (d *Dir) Reattach() error {
 	if d.store == nil || d.store.removed == nil || !d.pointer.Current {
 		return fmt.Errorf("restore the store file of %s: the file is still in place, or is no longer open", d.path)
 	}
-	files := d.store.removed
+	d.removed = removedFiles{files: d.store.removed, written: map[string]os.FileInfo{}}
 	d.store.removed = nil
-	written := map[string]os.FileInfo{}
-	for _, file := range files {
-		defer file.Close()
-		written[file.Name()], _ = file.Stat()
+	for _, file := range d.removed.files {
+		d.removed.written[file.Name()], _ = file.Stat()
 	}
-	err := d.reattach(files, written)
+	err := d.restoreRemoved()
+	if err != nil {
+		d.removed.close()
+	}
+	return err
+}
+
+// removedFiles are the files of a removed store. They stay open from Reattach until their copies are open.
+type removedFiles struct {
+	files   []*os.File
+	written map[string]os.FileInfo // the file that may stay under each name
+}
+
+// checkNames returns an error if the path of a file no longer exists.
+func (r *removedFiles) checkNames() error {
+	for _, file := range r.files {
+		if _, err := os.Lstat(file.Name()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *removedFiles) close() {
+	for _, file := range r.files {
+		file.Close()
+	}
+	*r = removedFiles{}
+}
+
+// openRestoring is openFiles, but restores the removed files again if the removal has also taken their copies.
+// This is safe because openFiles does not write: a store that was open before needs no migration.
+func (d *Dir) openRestoring() (*Store, error) {
+	defer d.removed.close()
+	s, err := d.openFiles()
+	for again := 0; again < mostRemovals && err != nil && errors.Is(d.removed.checkNames(), os.ErrNotExist); again++ {
+		if err = d.restoreRemoved(); err != nil {
+			return nil, err
+		}
+		s, err = d.openFiles()
+	}
+	return s, err
+}
+
+// restoreRemoved writes the removed files that are missing.
+func (d *Dir) restoreRemoved() error {
+	err := d.reattach()
 	// Somebody's removal of the folder may go on meanwhile, and take what was just written.
 	for again := 0; again < mostRemovals && errors.Is(err, os.ErrNotExist); again++ {
 		d.uncertain = nil // a name that was not durable is gone
-		err = d.reattach(files, written)
+		err = d.reattach()
 	}
 	if err != nil {
 		return fmt.Errorf("restore the store file of %s: %w", d.path, err)
@@ -88,8 +132,9 @@ func (d *Dir) Reattach() error {
 // while it was written.
 const mostRemovals = 10
 
-// reattach is one attempt. Written has the files that may stay under each name.
-func (d *Dir) reattach(files []*os.File, written map[string]os.FileInfo) error {
+// reattach is one attempt.
+func (d *Dir) reattach() error {
+	files, written := d.removed.files, d.removed.written
 	found, err := d.inspect()
 	if err != nil {
 		return err
@@ -124,12 +169,7 @@ func (d *Dir) reattach(files []*os.File, written map[string]os.FileInfo) error {
 			return err
 		}
 	}
-	for _, file := range files {
-		if _, err := os.Lstat(file.Name()); err != nil {
-			return err
-		}
-	}
-	return nil
+	return d.removed.checkNames()
 }
 
 // relock takes the lock of the folder that is there now, unless it is the one held. An

@@ -285,6 +285,28 @@ func TestStoreIsWrittenAgainDuringARemoval(t *testing.T) {
 	}
 }
 
+// A slow removal may also take the new files before they are open.
+func TestStoreOutlivesARemovalBeforeItIsOpenAgain(t *testing.T) {
+	for name, remove := range waysToRemove {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "store")
+			d := openDir(t, path, small)
+			s := openStoreIn(t, d)
+			commit(t, s, founded(), &protocol.Write{Entries: batches(2, 20, 1, 9000)})
+			if err := errors.Join(os.RemoveAll(path), s.Close(), d.Reattach(), remove(path, s.Path())); err != nil {
+				t.Fatal(err)
+			}
+			for _, again := range []string{"in this process", "in the next one"} {
+				if s = openStoreIn(t, d); s.Last() != 21 {
+					t.Fatalf("%s, the last entry is %d", again, s.Last())
+				}
+				d.abandon()
+				d = openDir(t, path, small)
+			}
+		})
+	}
+}
+
 // A removal that goes on while the store is written again takes the files that are
 // written first. The store stays open while they are written once more.
 func TestFolderIsMendedBelowAnOpenStore(t *testing.T) {
