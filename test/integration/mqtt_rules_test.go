@@ -78,7 +78,7 @@ func ruleSettings(lines map[string]*slowline.Line) (hub, site string) {
 	return "accounts {\n" + hub + "}\n", fmt.Sprintf(ofSite, site, remotes)
 }
 
-// It is not parallel, because its stories run at once and need a steady leader. Beside other tests, a slow machine starves that leader.
+// This test is not parallel, because its stories run at once and need a steady leader. Beside other tests, a slow machine starves that leader.
 func TestDevicesAndProgramsFollowTheRules(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
