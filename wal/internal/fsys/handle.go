@@ -19,13 +19,17 @@ type Handle struct {
 	counted, located bool
 }
 
-// Watch finds out what the file system reports about names, while the file has its own.
+// Watch finds out what the file system reports about names.
 func Watch(file *os.File) *Handle {
 	h := &Handle{File: file}
 	links, _, err := h.stat()
 	h.counted = err == nil && links > 0
 	there, err := Names(file.Name(), file)
 	h.located = there && err == nil
+	// A file that is already removed fails both probes on any file system. Its loss must still be reported.
+	if _, err := os.Lstat(file.Name()); errors.Is(err, os.ErrNotExist) {
+		h.counted, h.located = true, true
+	}
 	return h
 }
 
