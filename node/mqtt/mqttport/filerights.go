@@ -76,6 +76,9 @@ func (f *fileLogin) IsResponse(mapped string) bool {
 
 func (f *fileLogin) IsRestricted() bool { return !f.rights.Load().grants.IsUnlimited() }
 
+// IsDropped is false, because review ends the link itself.
+func (f *fileLogin) IsDropped() bool { return false }
+
 func (f *fileLogin) ActThrough(injector *natsprivate.Injector) { injector.ActAs(f.name, f.host) }
 
 func (f *fileLogin) Limits() (payloadBytes, subscriptions int) {

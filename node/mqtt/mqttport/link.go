@@ -36,6 +36,7 @@ type record interface {
 	MaySubscribe(pattern, group string) bool
 	MayReceive(subject, group, reply string) bool
 	IsRestricted() bool
+	IsDropped() bool
 	Limits() (payloadBytes, subscriptions int)
 	ActThrough(*natsprivate.Injector)
 	LogOut()
@@ -196,7 +197,7 @@ func (l *link) reportDrained() {
 	l.port.opts.Wake()
 }
 
-// dropped is called by the server when it has ended the login.
+// dropped ends the link after the server has ended the login.
 func (l *link) dropped() {
 	if isDone(l.port.stopping) {
 		l.end(errShuttingDown)

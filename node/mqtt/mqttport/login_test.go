@@ -302,6 +302,22 @@ func TestServerEndsALoginButLeavesTheSocketToTheBroker(t *testing.T) {
 	}
 }
 
+// With TLS, a goroutine tells the link that the server has dropped its login. A busy node may run it late.
+func TestDeviceCannotPublishOnceItsLoginIsDropped(t *testing.T) {
+	const users = `authorization { users [ {user: pump, password: secret}, {user: revoked, password: secret} ] }`
+	cert := newCertificate(t)
+	s := startSite(t, cert.port("")+users)
+	p := s.dial()
+	p.secure(cert.client)
+	l := s.logIn(p, "pump").(*link)
+	neverTells := func() {}
+	l.record = must(natsprivate.LogIn(s.nats, natsprivate.Credentials{Conn: l.conn, User: "revoked", Password: "secret"}, neverTells))
+
+	s.reload(cert.port("") + strings.Replace(users, "revoked", "other", 1))
+	p.send(&packet.Packet{Type: packet.Publish, Topic: "late"})
+	s.expectEnd(packet.NotAuthorized)
+}
+
 func TestJWTHasLimitsAndEnds(t *testing.T) {
 	t.Parallel()
 	op := newOperator()

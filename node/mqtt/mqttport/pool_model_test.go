@@ -33,6 +33,7 @@ type anyLogin struct{ record }
 func (anyLogin) Limits() (int, int)        { return 0, 0 }
 func (anyLogin) Count(int, int, time.Time) {}
 func (anyLogin) NoteActivity(time.Time)    {}
+func (anyLogin) IsDropped() bool           { return false }
 func (anyLogin) LogOut()                   {}
 
 func newPipedPort(heap func() clientguard.Heap) *pipedPort {

@@ -113,6 +113,8 @@ func (l *link) awaitBytes(isBusy bool) (rests bool) {
 	}
 	err := l.fill(isBusy)
 	switch {
+	case err == nil && l.record.IsDropped(): // with TLS, the callback may come after the device's next packet
+		l.dropped()
 	case err == nil:
 		l.followLimits()
 	case !errors.Is(err, os.ErrDeadlineExceeded):

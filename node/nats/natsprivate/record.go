@@ -148,7 +148,8 @@ type Record struct {
 }
 
 // LogIn may wait for an auth callout or an account resolver. The server calls closed when it has dropped the record,
-// also after a failed login and in LogOut. That function must neither block nor use the Record.
+// also after a failed login and in LogOut. That function must neither block nor use the Record. With TLS, the call
+// comes later, from another goroutine.
 func LogIn(s *server.Server, from Credentials, closed func()) (Record, error) {
 	secured, hasTLS := from.Conn.(*tls.Conn)
 	c := newClient(s, server.CLIENT, func(c reflect.Value) {
@@ -226,11 +227,23 @@ func (r Record) setFlags(flags uint16) {
 // awaitClose stands in for the write loop, which the server signals when it drops a client.
 func (r Record) awaitClose(signal *sync.Cond, closed func()) {
 	r.mutex().Lock()
-	for *at[uint16](r.client, deviceFields().flags)&connMarkedClosed == 0 {
+	for !r.isMarkedClosed() {
 		signal.Wait()
 	}
 	r.mutex().Unlock()
 	closed()
+}
+
+// IsDropped reports whether the server has ended the login. It does not wait for the call that LogIn describes.
+func (r Record) IsDropped() bool {
+	r.mutex().RLock()
+	defer r.mutex().RUnlock()
+	return r.isMarkedClosed()
+}
+
+// isMarkedClosed needs the lock.
+func (r Record) isMarkedClosed() bool {
+	return *at[uint16](r.client, deviceFields().flags)&connMarkedClosed != 0
 }
 
 // LogOut removes the record from the server. The other methods keep their last results.
