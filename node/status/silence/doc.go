@@ -15,6 +15,6 @@
 // same events. A member that was away takes the [View] of one that was not, and reports nothing that the other has seen.
 // A follower takes no sample before it has its leader's report, which usually has such a View.
 //
-// If the first sample after an absence finds no fresh View, the member records the silences of its absence again. That can happen
+// If the first sample after an absence finds no fresh View, the member repeats silences that another member has recorded. That can happen
 // after an outage of the site, to a leader that was paused, and under a leader of 1.1, whose reports have no View.
 package silence

@@ -42,7 +42,8 @@ func (o *Observer) tickSilences(s *nodestatus.Status) {
 	if w.isSampling || uptime < w.due && !wasAway {
 		return
 	}
-	if !o.reports.hasHeardLeader(s) { // the first sample after an absence adopts a view from the reports that have arrived
+	// The first sample after an absence adopts a view from the reports. Without a view, it would report old silences as new.
+	if !o.reports.hasHeardLeader(s) {
 		return
 	}
 	if w.tracker == nil {
